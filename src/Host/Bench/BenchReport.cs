@@ -22,7 +22,7 @@ internal static class BenchReport
         var (measured, before) = (options.Duration.TotalSeconds, options.Warmup.TotalSeconds);
         output.Line(
             Text($"{options.Workload}: {options.Clients} clients, ")
-            + (options.Keys == 0 ? "" : Text($"{options.Keys} keys, values of {options.ValueBytes} bytes, "))
+            + (options.Keys == 0 ? "" : Text($"{options.Keys} keys{(options.IsZipfian ? " (Zipfian)" : "")}, values of {options.ValueBytes} bytes, "))
             + (options.Batch == 1 ? "" : Text($"{options.Batch} items per operation, "))
             + Text($"{measured:0} s after {before:0} s of warm-up"));
         output.Line(Text($"throughput   {result.PerSecond:N0} /s ({result.Latencies.Count:N0} operations)"));
@@ -65,6 +65,7 @@ internal static class BenchReport
         json.WriteString("workload", options.Workload);
         json.WriteNumber("clients", options.Clients);
         json.WriteNumber("keys", options.Keys);
+        json.WriteBoolean("zipf", options.IsZipfian);
         json.WriteNumber("valueBytes", options.ValueBytes);
         json.WriteNumber("batch", options.Batch);
         json.WriteNumber("seconds", options.Duration.TotalSeconds);

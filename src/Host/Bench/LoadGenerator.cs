@@ -60,7 +60,7 @@ public static class LoadGenerator
                 var begin = watch.Elapsed;
                 try
                 {
-                    await operation(Key(random.Next(options.Keys)), value, cancellation);
+                    await operation(Key(options.NextKey(random)), value, cancellation);
                     result.AddDone();
                     if (begin >= options.Warmup)
                         result.Latencies.Record(watch.Elapsed - begin);

@@ -1,6 +1,6 @@
 namespace TiKvActors.Host.Bench;
 
-/// <summary>The settings of a load. Keys are <c>bench</c> and ten digits, chosen uniformly. Values are random bytes, which don't compress.</summary>
+/// <summary>The settings of a load. Keys are <c>bench</c> and ten digits. Values are random bytes, which don't compress.</summary>
 public sealed record LoadOptions
 {
     public required string Workload { get; init; }
@@ -17,4 +17,10 @@ public sealed record LoadOptions
 
     /// <summary>How many items one operation reads or writes; the throughput counts items.</summary>
     public int Batch { get; init; } = 1;
+
+    /// <summary>True if the frequency of a key is about inversely proportional to its number (Zipf's law). Otherwise all keys are equally frequent.</summary>
+    public bool IsZipfian { get; init; }
+
+    /// <summary>Returns the number of a random key, from 0 to <see cref="Keys"/> - 1.</summary>
+    public int NextKey(Random random) => IsZipfian ? (int)Math.Min(Keys, Math.Pow(Keys + 1.0, random.NextDouble())) - 1 : random.Next(Keys);
 }

@@ -26,15 +26,17 @@ internal static partial class BenchCommand
     private static readonly Option<int> _batch =
         Numbers.Option("--batch", "Number of timestamps that a client requests in one call", 1, 1, (int)TimestampLayout.LogicalCount);
     private static readonly Option<int> _valueBytes = Numbers.Option("--value-size", "Size of each value in bytes", 100, 0, 8 * 1024 * 1024 - 64);
+    private static readonly Option<bool> _zipf =
+        new("--zipf") { Description = "Make the first keys a hot spot: choose keys by Zipf's law instead of uniformly" };
 
     public static Command Create()
     {
         var put = new Command(
-            "put", "Store random values under uniformly chosen keys\n\nExample: ./tkv bench put --clients 256 --seconds 30");
+            "put", "Store random values under random keys\n\nExample: ./tkv bench put --clients 256 --seconds 30");
         put.SetAction((parsed, cancellation) => Run(parsed, cancellation, "put", prefill: null,
             (client, _, _) => (key, value, c) => client.PutAsync(key, value, null, c)));
         var get = new Command(
-            "get", "Read uniformly chosen keys, after storing all of them\n\nExample: ./tkv bench get --clients 64 --seconds 30");
+            "get", "Read random keys, after storing all of them\n\nExample: ./tkv bench get --clients 64 --seconds 30");
         get.SetAction((parsed, cancellation) => parsed.GetValue(_snapshot)
             ? GetFromSnapshot(parsed, cancellation)
             : Run(parsed, cancellation, "get", PrefillAsync,
@@ -55,6 +57,8 @@ internal static partial class BenchCommand
         foreach (var load in new[] { put, get, txn, scan })
             foreach (var option in new Option[] { _keyCount, _valueBytes })
                 load.Add(option);
+        foreach (var load in new[] { put, get, txn })
+            load.Add(_zipf);
         return new Command(
             "bench", "Measure a cluster under load, or check its consistency under faults\n\nExample: ./tkv bench put --clients 256")
             {
@@ -86,6 +90,7 @@ internal static partial class BenchCommand
                 // A load that takes timestamps has no keys and no values.
                 Keys = workload == Timestamps ? 0 : parsed.GetValue(_keyCount),
                 ValueBytes = workload == Timestamps ? 0 : parsed.GetValue(_valueBytes),
+                IsZipfian = parsed.GetValue(_zipf),
                 Batch = workload switch
                 {
                     Timestamps => parsed.GetValue(_batch),
