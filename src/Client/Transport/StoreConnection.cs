@@ -16,7 +16,7 @@ namespace TiKvActors.Client.Transport;
 internal sealed class StoreConnection : IAsyncDisposable
 {
     /// <summary>The number of batches among which the requests in progress are spread under load. See <see cref="GatherAsync"/>.</summary>
-    private const int BatchesUnderWay = 8;
+    private const int BatchesUnderWay = 3;
 
     private static readonly TimeSpan _gatherTime = TimeSpan.FromMilliseconds(1);
 
@@ -27,7 +27,6 @@ internal sealed class StoreConnection : IAsyncDisposable
         Channel.CreateUnbounded<StreamedRequest>(new UnboundedChannelOptions { SingleReader = true });
 
     private readonly ConcurrentDictionary<ulong, StreamedRequest> _unanswered = new();
-    private readonly SemaphoreSlim _answered = new(0);
     private readonly NodeSilence _silence = new();
     private readonly Timer _watch;
     private readonly TimeSpan _watchInterval;
@@ -37,7 +36,7 @@ internal sealed class StoreConnection : IAsyncDisposable
     private ulong _lastId;
     private int _queued;
     private int _underWay;
-    private bool _isGathering;
+    private TaskCompletionSource? _gathered;
     private int _calls;
     private int _isWatched;
 
@@ -52,12 +51,16 @@ internal sealed class StoreConnection : IAsyncDisposable
 
     private bool IsAwaited => Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
 
+    private bool HasFullBatch => Volatile.Read(ref _queued) >= Math.Min(Volatile.Read(ref _underWay) / BatchesUnderWay, _options.MaxBatchRequests);
+
     /// <summary>Sends a request in a batch.</summary>
     public void Send(StreamedRequest request)
     {
         Interlocked.Increment(ref _queued);
         if (!_waiting.Writer.TryWrite(request))
             request.Fail(Closed());
+        if (HasFullBatch)
+            EndGathering();
         Watch();
     }
 
@@ -157,20 +160,22 @@ internal sealed class StoreConnection : IAsyncDisposable
 
     /// <summary>
     /// Waits for more requests while many others are in progress. Callers that are answered together usually send their next requests together, and a
-    /// single request costs both sides as much as a batch. The wait ends when no answer arrives for a millisecond, so requests that a store answers
-    /// late do not hold up others.
+    /// single request costs both sides as much as a batch. The wait ends as soon as the batch is full. It also ends after a millisecond, so requests that
+    /// a store answers late do not hold up others.
     /// </summary>
     private async ValueTask GatherAsync()
     {
-        while (Volatile.Read(ref _queued) < Math.Min(Volatile.Read(ref _underWay) / BatchesUnderWay, _options.MaxBatchRequests))
-        {
-            Volatile.Write(ref _isGathering, true);
-            var isAnswered = await _answered.WaitAsync(_gatherTime).ConfigureAwait(false);
-            Volatile.Write(ref _isGathering, false);
-            if (!isAnswered)
-                return;
-        }
+        if (HasFullBatch)
+            return;
+        var gathered = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref _gathered, gathered);
+        // The batch may have become full before the other threads could see the wait.
+        if (HasFullBatch)
+            return;
+        await gathered.Task.WaitAsync(_gatherTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
+
+    private void EndGathering() => Interlocked.Exchange(ref _gathered, null)?.SetResult();
 
     private static bool IsEndOfStream(Exception e) =>
         e is RpcException or OperationCanceledException or ObjectDisposedException or InvalidOperationException or IOException;
@@ -207,8 +212,8 @@ internal sealed class StoreConnection : IAsyncDisposable
                 _silence.Heard();
                 Take(answers.Current);
                 Interlocked.Add(ref _underWay, -answers.Current.RequestIds.Count);
-                if (Volatile.Read(ref _isGathering))
-                    _answered.Release();
+                if (HasFullBatch)
+                    EndGathering();
             }
         }
         finally
