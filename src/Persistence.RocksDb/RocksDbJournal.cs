@@ -58,8 +58,7 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         var journal = _storage.Engines.Journal;
         var writes = messages as IReadOnlyList<AtomicWrite> ?? messages.ToArray();
         Exception?[]? rejections = null;
-        var records = new List<(long SequenceNr, byte[] Record)>(writes.Count);
-        var appends = new List<Task>(1);
+        var records = new List<(string, long, byte[])>(writes.Count);
         for (var i = 0; i < writes.Count; i++)
         {
             try
@@ -70,14 +69,9 @@ public sealed class RocksDbJournal : AsyncWriteJournal
             {
                 (rejections ??= new Exception?[writes.Count])[i] = e;
             }
-            // Writes of one persistence id that follow each other are appended together.
-            if (i + 1 < writes.Count && writes[i + 1].PersistenceId == writes[i].PersistenceId)
-                continue;
-            if (records.Count > 0)
-                appends.Add(journal.AppendAsync(writes[i].PersistenceId, records));
-            records = [];
         }
-        await Task.WhenAll(appends);
+        if (records.Count > 0)
+            await journal.AppendAsync(records);
         return rejections?.ToImmutableList()!;
     }
 
@@ -89,14 +83,14 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         await deleted;
     }
 
-    private List<(long, byte[])> Encode(AtomicWrite write)
+    private List<(string, long, byte[])> Encode(AtomicWrite write)
     {
         var events = (IImmutableList<IPersistentRepresentation>)write.Payload;
-        var records = new List<(long, byte[])>(events.Count);
+        var records = new List<(string, long, byte[])>(events.Count);
         foreach (var e in events)
         {
             var (serializerId, manifest, payload) = _codec.Encode(e.Payload);
-            records.Add((e.SequenceNr, JournalRecords.Encode(
+            records.Add((e.PersistenceId, e.SequenceNr, JournalRecords.Encode(
                 new StoredEvent(e.SequenceNr, serializerId, manifest, e.Manifest ?? "", e.WriterGuid ?? "", e.Timestamp, payload))));
         }
         return records;

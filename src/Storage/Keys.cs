@@ -29,6 +29,9 @@ internal static class Keys
 {
     public const int JournalKeyBytes = 17;
 
+    /// <summary>The length of the prefix that all event keys of one persistence id share.</summary>
+    public const int JournalPrefixBytes = 9;
+
     private const byte DataPrefixByte = (byte)'z';
     private const byte LocalPrefix = 0x01;
     private const byte RegionRaft = 0x02;

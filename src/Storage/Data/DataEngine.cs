@@ -38,7 +38,8 @@ public sealed partial class DataEngine : IDataEngine
         // index is below its truncated index.
         LogDamage = WriteAheadLog.FindDamage(path);
         using var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime);
-        _db = EngineOptions.Open(databaseOptions, path, settings, cache, [.. families.Select(ColumnFamilies.NameOf)]);
+        using var familyOptions = EngineOptions.Family(settings, cache);
+        _db = EngineOptions.Open(databaseOptions, path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(
             $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
                 + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
@@ -162,7 +163,7 @@ public sealed partial class DataEngine : IDataEngine
     internal void ExitUse() => _gate.Exit();
 
     /// <summary>
-    /// Ingests the rows of a table file in one step, over older rows. Copies the file, so that this can be repeated after a crash. The time
+    /// Ingests the rows of a table file in one step, over older rows. The file stays, so that this can be repeated after a crash. The time
     /// limit for writes doesn't apply, because a large file takes long. Concurrent writes still detect a disk that hangs.
     /// </summary>
     internal void Ingest(ColumnFamily family, string file) =>

@@ -25,12 +25,11 @@ internal static class EngineOptions
 
     /// <exception cref="RocksDbException">The disk failed, or RocksDB found damage.</exception>
     /// <exception cref="CorruptionException">There is damage that RocksDB doesn't detect.</exception>
-    public static Database Open(DbOptions options, string path, EngineSettings settings, SharedBlockCache cache, params string[] families)
+    public static Database Open(DbOptions options, string path, ColumnFamilyOptions familyOptions, params string[] families)
     {
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
         WriteAheadLog.CheckManifest(path);
-        using var familyOptions = Family(settings, cache);
         return RocksDb.Database.Open(options, path, familyOptions, families);
     }
 
@@ -42,7 +41,7 @@ internal static class EngineOptions
         return new SstFileWriter(options);
     }
 
-    private static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache)
+    public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache)
     {
         using var table = new BlockBasedTableOptions()
             .SetBlockCache(cache.Cache)

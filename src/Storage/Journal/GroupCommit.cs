@@ -243,7 +243,7 @@ internal sealed class GroupCommit : IDisposable
 }
 
 /// <param name="Batches">The number of synced writes.</param>
-/// <param name="Requests">The number of requests in these batches: writes of persistent actors, snapshots and deletions.</param>
+/// <param name="Requests">The number of requests in these batches: groups of events, snapshots and deletions.</param>
 /// <param name="LargestBatch">The highest number of requests in one batch.</param>
 internal readonly record struct GroupCommitCounters(long Batches, long Requests, long Events, long Bytes, int LargestBatch)
 {

@@ -58,16 +58,19 @@ public sealed partial class JournalEngine
     /// Appends events in order; they are durable when the task completes. The caller encodes the records, so that this method can't fail
     /// half-way.
     /// </summary>
-    internal Task AppendAsync(string persistenceId, IReadOnlyList<(long SequenceNr, byte[] Record)> events)
+    internal Task AppendAsync(string persistenceId, IReadOnlyList<(long SequenceNr, byte[] Record)> events) =>
+        AppendAsync([.. events.Select(e => (persistenceId, e.SequenceNr, e.Record))]);
+
+    /// <summary>Appends events of any persistence ids, all with the same sync.</summary>
+    internal Task AppendAsync(List<(string PersistenceId, long SequenceNr, byte[] Record)> events)
     {
         long bytes = 0;
         foreach (var e in events)
             bytes += Keys.JournalKeyBytes + e.Record.Length;
-        return _commits.Submit((Engine: this, persistenceId, events), static (batch, s) =>
+        return _commits.Submit((Engine: this, events), static (batch, s) =>
         {
-            var number = s.Engine.Register(s.persistenceId, batch);
-            foreach (var (sequenceNr, record) in s.events)
-                batch.Put(Keys.Event(number, sequenceNr), record);
+            foreach (var (persistenceId, sequenceNr, record) in s.events)
+                batch.Put(Keys.Event(s.Engine.Register(persistenceId, batch), sequenceNr), record);
         }, events.Count, bytes);
     }
 

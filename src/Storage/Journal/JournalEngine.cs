@@ -37,7 +37,9 @@ public sealed partial class JournalEngine
         // the log.
         LogDamage = WriteAheadLog.CutTornEnd(path);
         _options = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency).EnableStatistics();
-        _db = EngineOptions.Open(_options, path, settings, cache, "default");
+        // An event belongs right after the last one of its persistence id, so the write buffer need not search for its place.
+        using var familyOptions = EngineOptions.Family(settings, cache).SetInsertHintPrefix(Keys.JournalPrefixBytes);
+        _db = EngineOptions.Open(_options, path, familyOptions, "default");
         try
         {
             LoadNumbers();

@@ -7,7 +7,7 @@ namespace TiKvActors.Storage.Journal;
 /// are synced.
 /// </param>
 /// <param name="Requests">
-/// The number of requests in these batches: writes of persistent actors, snapshots and deletions. Requests per batch show how well the
+/// The number of requests in these batches: groups of events, snapshots and deletions. Requests per batch show how well the
 /// group commit works.
 /// </param>
 /// <param name="Events">The number of persisted events.</param>

@@ -32,6 +32,18 @@ internal sealed unsafe class ColumnFamilyOptions() : NativeObject(Native.rocksdb
         return this;
     }
 
+    /// <summary>Makes write buffers remember the last insertion for each prefix of this length, and search for the next one's place from there.</summary>
+    /// <exception cref="RocksDbException"/>
+    public ColumnFamilyOptions SetInsertHintPrefix(int bytes)
+    {
+        // The C API has no function for this option.
+        byte* error = null;
+        fixed (byte* text = Database.ZeroTerminated($"memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}"))
+            Native.rocksdb_get_options_from_string(Handle, text, Handle, &error);
+        RocksDbException.ThrowIf(error);
+        return this;
+    }
+
     public ColumnFamilyOptions SetLevelCompactionDynamicLevelBytes(bool value)
     {
         Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(Handle, value ? (byte)1 : (byte)0);

@@ -129,12 +129,16 @@ internal sealed unsafe class Database : SafeHandle
 
     public Snapshot CreateSnapshot() => new(this);
 
-    /// <summary>Adds the rows of a table file, over older rows. Copies the file.</summary>
+    /// <summary>
+    /// Adds the rows of a table file, over older rows. The database gets a hard link to the file, or else a copy. So the file may be deleted
+    /// afterwards, but never changed.
+    /// </summary>
     /// <exception cref="RocksDbException"/>
     public void IngestExternalFile(string file, ColumnFamilyHandle family)
     {
         byte* error = null;
         var options = Native.rocksdb_ingestexternalfileoptions_create();
+        Native.rocksdb_ingestexternalfileoptions_set_link_files(options, 1);
         fixed (byte* name = ZeroTerminated(file))
             Native.rocksdb_ingest_external_file_cf(Handle, family.Handle, &name, 1, options, &error);
         Native.rocksdb_ingestexternalfileoptions_destroy(options);

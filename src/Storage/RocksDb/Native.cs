@@ -158,6 +158,9 @@ internal static unsafe partial class Native
     public static partial void rocksdb_envoptions_destroy(nint options);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_envoptions_set_bytes_per_sync(nint options, ulong value);
+
+    [LibraryImport(Library)]
     public static partial nint rocksdb_sstfilewriter_create(nint environment, nint options);
 
     [LibraryImport(Library)]
@@ -179,10 +182,16 @@ internal static unsafe partial class Native
     [LibraryImport(Library)]
     public static partial void rocksdb_ingestexternalfileoptions_destroy(nint options);
 
+    [LibraryImport(Library)]
+    public static partial void rocksdb_ingestexternalfileoptions_set_link_files(nint options, byte value);
+
     // Options of a database or a column family
 
     [LibraryImport(Library)]
     public static partial nint rocksdb_options_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_get_options_from_string(nint baseOptions, byte* text, nint newOptions, byte** error);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_options_destroy(nint options);

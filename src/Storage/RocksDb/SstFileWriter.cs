@@ -36,6 +36,8 @@ internal sealed unsafe class SstFileWriter(ColumnFamilyOptions options) : Native
     private static nint Create(nint options)
     {
         var environment = Native.rocksdb_envoptions_create();
+        // Hand the file to the disk piece by piece. One large sync at the end would hold up the journal's syncs.
+        Native.rocksdb_envoptions_set_bytes_per_sync(environment, 1 << 20);
         var writer = Native.rocksdb_sstfilewriter_create(environment, options);
         Native.rocksdb_envoptions_destroy(environment);
         return writer;
