@@ -139,7 +139,8 @@ public sealed partial record TikvSettings
                 Positive(config, "disk.check-interval")),
             Link = new LinkSettings(Bytes(config, "link.batch-size"), Count(config, "link.max-waiting")),
             Peer = ReadPeer(region, raft, tick),
-            Snapshot = new SnapshotSettings(Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout")),
+            Snapshot = new SnapshotSettings(
+                Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), Bytes(config, "snapshot.max-rate")),
             Gateway = new GatewaySettings(
                 Count(config, "gateway.max-requests"),
                 Bytes(config, "gateway.max-requests-size"),

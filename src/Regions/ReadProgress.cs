@@ -134,6 +134,18 @@ internal sealed class ReadProgressTable
     /// <summary>The progress by region id, in ascending order.</summary>
     public IEnumerable<KeyValuePair<ulong, ReadProgress>> All => _byRegion.ToArray().OrderBy(p => p.Key);
 
+    /// <summary>The ids of the stores that lead the regions, in ascending order. 0 stands for unknown leaders.</summary>
+    public IEnumerable<ulong> LeaderStores => _byRegion.Select(p => p.Value.LeaderStoreId).Distinct().Order();
+
+    /// <summary>Returns whether a client has asked for any peer's safe timestamp since the last call.</summary>
+    public bool TakeAsked()
+    {
+        var isAsked = false;
+        foreach (var (_, progress) in _byRegion)
+            isAsked |= progress.TakeAsked();
+        return isAsked;
+    }
+
     public void Add(ulong regionId, ReadProgress progress) => _byRegion[regionId] = progress;
 
     public void Remove(ulong regionId, ReadProgress progress) => _byRegion.TryRemove(new KeyValuePair<ulong, ReadProgress>(regionId, progress));

@@ -51,6 +51,12 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.</summary>
     public abstract bool IsScan { get; }
 
+    /// <summary>
+    /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory. After an exception, such a request
+    /// can be executed again.
+    /// </summary>
+    public virtual bool IsQuick => false;
+
     /// <summary>The timestamp at which transactional rows are read; 0 = none, 2^64-1 = the latest.</summary>
     public virtual ulong ReadTs => 0;
 
@@ -73,7 +79,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>Returns whether this request, if it reads at a timestamp, reads the key.</summary>
     public virtual bool Covers(ByteString key) => false;
 
-    /// <summary>Reads and answers, on a reader's thread. An exception fails the request.</summary>
+    /// <summary>Reads and answers, on a reader's thread unless <see cref="IsQuick"/>. An exception fails the request.</summary>
     /// <param name="region">The region at the moment when the read was found to be linearizable. Its range bounds scans.</param>
     public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 

@@ -7,23 +7,28 @@ namespace TiKvActors.Actors.Regions;
 /// <summary>Maps each region to its peer on this store. Updated by the peers, read by the gateway on every request. Thread-safe.</summary>
 internal sealed class PeerRouter
 {
-    private sealed record Route(IActorRef Peer, PeerTicks Ticks);
+    private readonly ConcurrentDictionary<ulong, IActorRef> _peers = new();
 
-    private readonly ConcurrentDictionary<ulong, Route> _routes = new();
+    /// <summary>The peers that wait for a tick. Hibernating peers are not among them, so a tick costs nothing for those.</summary>
+    private readonly ConcurrentDictionary<IActorRef, PeerTicks> _ticking = new();
 
-    public IReadOnlyCollection<KeyValuePair<ulong, IActorRef>> Peers => [.. _routes.Select(r => KeyValuePair.Create(r.Key, r.Value.Peer))];
+    public IReadOnlyCollection<KeyValuePair<ulong, IActorRef>> Peers => _peers.ToArray();
 
     /// <summary>The peers that need the last tick of the store. Each is returned once.</summary>
-    public IEnumerable<IActorRef> PeersToTick => _routes.Where(r => r.Value.Ticks.IsDue()).Select(r => r.Value.Peer);
+    public IEnumerable<IActorRef> PeersToTick => _ticking.Where(p => p.Value.IsDue()).Select(p => p.Key);
 
-    public IActorRef? Find(ulong regionId) => _routes.GetValueOrDefault(regionId)?.Peer;
+    public IActorRef? Find(ulong regionId) => _peers.GetValueOrDefault(regionId);
 
-    public void Add(ulong regionId, IActorRef peer, PeerTicks ticks) => _routes[regionId] = new Route(peer, ticks);
+    public void Add(ulong regionId, IActorRef peer) => _peers[regionId] = peer;
 
     public void Remove(ulong regionId, IActorRef peer)
     {
         // Another peer of the region may have started in the meantime.
-        if (_routes.TryGetValue(regionId, out var route) && route.Peer.Equals(peer))
-            _routes.TryRemove(KeyValuePair.Create(regionId, route));
+        _peers.TryRemove(KeyValuePair.Create(regionId, peer));
+        StopTicks(peer);
     }
+
+    public void StartTicks(IActorRef peer, PeerTicks ticks) => _ticking[peer] = ticks;
+
+    public void StopTicks(IActorRef peer) => _ticking.TryRemove(peer, out _);
 }

@@ -44,6 +44,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     private long _lastSequenceNr;
     private bool _mustPump;
 
+    /// <summary>Null until the peer serves.</summary>
+    private PeerTicks? _ticks;
+    private bool _getsTicks;
+
     public RegionPeer(StoreServices services, PeerStart start)
     {
         _services = services;
@@ -72,6 +76,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
                 _lastSequenceNr = LastSequenceNr;
                 _shell.Start();
                 PumpIfIdle();
+                StartOrStopTicks();
                 break;
         }
     }
@@ -131,6 +136,18 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         }
 
         PumpIfIdle();
+        StartOrStopTicks();
+    }
+
+    private void StartOrStopTicks()
+    {
+        if (_ticks is null || _ticks.AreNeeded == _getsTicks)
+            return;
+        _getsTicks = _ticks.AreNeeded;
+        if (_getsTicks)
+            _services.Router.StartTicks(Self, _ticks);
+        else
+            _services.Router.StopTicks(Self);
     }
 
     /// <summary>Pumps at once if no message waits. Otherwise one pump serves all messages that are already in the mailbox.</summary>
@@ -221,11 +238,12 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
 
     /// <summary>
-    /// Takes one snapshot of the data engine for all reads and decisions. It is taken on the peer's thread, at the moment when the reads were found
+    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's thread, at the moment when the reads were found
     /// to be linearizable, and before this actor can destroy or replace the data.
     /// </summary>
     void IPeerHost.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
     {
+        reads = _services.QuickReads.Answer(reads);
         decisions = DecideQuickly(decisions);
         if (reads.Count + decisions.Count == 0)
             return;
@@ -367,7 +385,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Serve(ReadProgress progress, PeerTicks ticks)
     {
         _services.Progress.Add(_start.RegionId, progress);
-        _services.Router.Add(_start.RegionId, Self, ticks);
+        _services.Router.Add(_start.RegionId, Self);
+        _ticks = ticks;
     }
 
     void IPeerHost.PumpLater() => _mustPump = true;

@@ -10,8 +10,13 @@ namespace TiKvActors.Actors.Regions;
 /// <summary>
 /// The actor around a <see cref="SnapshotPull"/>, for one announced snapshot. Writes to the disk, so it runs on the dispatcher for slow work.
 /// </summary>
-internal sealed class SnapshotReceiver : UntypedActor
+internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
 {
+    private sealed class PauseEnded
+    {
+        public static readonly PauseEnded Instance = new();
+    }
+
     private readonly StoreServices _services;
     private readonly RaftMessage _announcement;
     private readonly IActorRef _peer;
@@ -27,6 +32,8 @@ internal sealed class SnapshotReceiver : UntypedActor
         _source = Context.ActorSelection(NodePaths.UserActor(Context.System, address, services.ActorName));
     }
 
+    public ITimerScheduler Timers { get; set; } = null!;
+
     public static Props Props(StoreServices services, RaftMessage announcement, IActorRef peer, string address) =>
         Akka.Actor.Props.Create(() => new SnapshotReceiver(services, announcement, peer, address)).WithDispatcher("tikv.dispatchers.slow");
 
@@ -34,7 +41,8 @@ internal sealed class SnapshotReceiver : UntypedActor
     {
         _pull = new SnapshotPull(_services.Engines.Data, _services.ClusterId, _services.StoreId, _announcement);
         Context.SetReceiveTimeout(_services.Settings.Snapshot.ChunkTimeout / 2);
-        Ask();
+        // The last chunks of earlier snapshots may have used up the rate.
+        AskAfter(_services.ReceiveRate.Add(0, _services.Clock.Now));
     }
 
     protected override void PostStop() => _pull?.Dispose();
@@ -49,7 +57,7 @@ internal sealed class SnapshotReceiver : UntypedActor
             case ReceiveTimeout when _pull!.Silence() is { } silence:
                 Fail(silence);
                 break;
-            case ReceiveTimeout:
+            case ReceiveTimeout or PauseEnded:
                 Ask();
                 break;
             default:
@@ -69,14 +77,23 @@ internal sealed class SnapshotReceiver : UntypedActor
         if (!isNew)
             return;
         _services.Counters.AddReceivedSnapshotChunk();
+        var pause = _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
         if (!_pull.IsComplete)
         {
-            Ask();
+            AskAfter(pause);
             return;
         }
 
         _peer.Tell(new PeerMessage.SnapshotStaged(_announcement));
         Context.Stop(Self);
+    }
+
+    private void AskAfter(TimeSpan pause)
+    {
+        if (pause == TimeSpan.Zero)
+            Ask();
+        else
+            Timers.StartSingleTimer("pause", PauseEnded.Instance, pause);
     }
 
     private void Ask() => _source.Tell(_pull!.NextRequest(), Self);

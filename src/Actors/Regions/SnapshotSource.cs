@@ -14,6 +14,8 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     /// <summary>Sent by a leader that needs a snapshot for a follower. Answered with <see cref="PeerMessage.SnapshotMade"/>.</summary>
     public sealed record Make(ulong RegionId, ulong ToPeer, ulong MinIndex);
 
+    private sealed record PausedChunk(SnapshotChunkResponse Chunk, IActorRef Receiver);
+
     private sealed class DropIdle
     {
         public static readonly DropIdle Instance = new();
@@ -22,11 +24,13 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     private readonly SnapshotOffers<IActorRef> _offers;
     private readonly MonotonicClock _clock;
     private readonly SnapshotSettings _settings;
+    private readonly SnapshotRate _rate;
 
     public SnapshotSource(IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId)
     {
         _clock = clock;
         _settings = settings;
+        _rate = new SnapshotRate(settings);
         var self = Self;
         _offers = new SnapshotOffers<IActorRef>(
             engine, settings.ChunkTimeout, clusterId, storeId, (peer, message) => peer.Tell(message, self), new RegionLog(Context.GetLogger()));
@@ -49,7 +53,10 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
                 _offers.Make(make.RegionId, make.ToPeer, make.MinIndex, Sender, _clock.Now);
                 break;
             case SnapshotChunkRequest request:
-                Sender.Tell(_offers.Serve(request, _clock.Now));
+                Send(_offers.Serve(request, _clock.Now));
+                break;
+            case PausedChunk paused:
+                paused.Receiver.Tell(paused.Chunk);
                 break;
             case DropIdle:
                 _offers.DropIdle(_clock.Now);
@@ -58,5 +65,14 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
                 Unhandled(message);
                 break;
         }
+    }
+
+    private void Send(SnapshotChunkResponse chunk)
+    {
+        var pause = _rate.Add(chunk.CalculateSize(), _clock.Now);
+        if (pause == TimeSpan.Zero)
+            Sender.Tell(chunk);
+        else
+            Timers.StartSingleTimer((Sender, chunk.Chunk), new PausedChunk(chunk, Sender), pause);
     }
 }

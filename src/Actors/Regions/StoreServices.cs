@@ -71,6 +71,8 @@ internal sealed record StoreServices
 
     public required ReaderPool Readers { get; init; }
 
+    public required QuickReads QuickReads { get; init; }
+
     /// <summary>Writes the events of the peers.</summary>
     public required IActorRef JournalWriter { get; init; }
 
@@ -85,6 +87,9 @@ internal sealed record StoreServices
 
     /// <summary>Makes and serves snapshots of regions.</summary>
     public required IActorRef SnapshotSource { get; init; }
+
+    /// <summary>Limits the snapshots that the store receives.</summary>
+    public required SnapshotRate ReceiveRate { get; init; }
 
     public required ICanTell Pd { get; init; }
 

@@ -119,12 +119,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Readers = new ReaderPool(
                 Pool("point-reader", _settings.Store.PointReaders, reader.WithDispatcher("tikv.dispatchers.point-read")),
                 Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))),
+            QuickReads = new QuickReads(() => engines.Data.NewSnapshot(onlyMemory: true), clock),
             JournalWriter = Context.ActorOf(JournalWriter.Props().WithDispatcher("tikv.dispatchers.store"), "journal-writer"),
             Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
             SlowWorker = _slowWorker,
             Measurer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "measurer"),
             SnapshotSource = Context.ActorOf(
                 SnapshotSource.Props(engines.Data, clock, _settings.Snapshot, clusterId, storeId).WithDispatcher(slow), "snapshots"),
+            ReceiveRate = new SnapshotRate(_settings.Snapshot),
             Pd = pd,
             Store = Self,
             ActorName = _actorName,

@@ -26,7 +26,9 @@ internal sealed partial class Peer
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
     private readonly LogSegments _segments;
-    private PeerOutput _out = new();
+
+    /// <summary>Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every garbage collection.</summary>
+    private PeerOutput? _out;
     private SoftState _soft;
 
     /// <summary>The Ready whose write is in flight.</summary>
@@ -117,18 +119,9 @@ internal sealed partial class Peer
     /// <summary>The region's leader; null if none is known.</summary>
     public MetaPeer? Leader => _raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, _raft.LeaderId);
 
-    public bool HasOutput => _hasOutput || _raft.HasReady || _openBatch.Count > 0 || _newReads.Count > 0 || _mustAsk || Scheduler.HasOutput;
+    public bool HasOutput => _out is not null || _raft.HasReady || _openBatch.Count > 0 || _newReads.Count > 0 || _mustAsk || Scheduler.HasOutput;
 
-    private bool _hasOutput;
-
-    private PeerOutput Out
-    {
-        get
-        {
-            _hasOutput = true;
-            return _out;
-        }
-    }
+    private PeerOutput Out => _out ??= new PeerOutput();
 
     /// <summary>
     /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the pause was. The caller may also hold
@@ -192,10 +185,9 @@ internal sealed partial class Peer
         ForgetUnusedSnapshot(couldPersist);
         if (_mustAsk)
             Ask();
-        var output = _out;
+        var output = Out;
         output.Transactions = Scheduler.TakeOutput();
-        _out = new PeerOutput();
-        _hasOutput = false;
+        _out = null;
         return output;
     }
 

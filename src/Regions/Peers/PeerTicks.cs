@@ -15,6 +15,9 @@ internal sealed class PeerTicks(StoreTicks store)
 
     private long _counted = store.Count;
 
+    /// <summary>False while the peer waits for no tick. The store need not call <see cref="IsDue"/> then.</summary>
+    public bool AreNeeded => _asked != long.MaxValue;
+
     /// <summary>Called by the store after each tick. Returns true, once, if the peer needs <see cref="PeerMessage.Tick"/> now.</summary>
     public bool IsDue()
     {

@@ -11,17 +11,9 @@ internal static class RequestReader
     /// <returns>A message for the peer if the disk has failed; otherwise null.</returns>
     public static PeerMessage.ReadFailed? Execute(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)
     {
-        if (task.Request.Deadline <= clock.Now)
-        {
-            task.Request.Fail(RegionErrors.DeadlineExceeded());
-            return null;
-        }
-
         try
         {
-            task.Request.Execute(snapshot, task.Region, clock);
-            if (task.Request.Sent is { Bytes: > 0 } sent)
-                task.Request.Load?.AddRead(sent.Bytes, sent.Rows);
+            Answer(task, snapshot, clock);
             return null;
         }
         catch (Exception e)
@@ -30,6 +22,20 @@ internal static class RequestReader
             task.Request.FailRead($"region {task.Region.Id} could not be read: {e.Message}");
             return DiskErrors.IsOfThisStore(e) ? new PeerMessage.ReadFailed(e) : null;
         }
+    }
+
+    /// <summary>Answers a read. If the snapshot throws an exception, the read stays unanswered.</summary>
+    public static void Answer(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock)
+    {
+        if (task.Request.Deadline <= clock.Now)
+        {
+            task.Request.Fail(RegionErrors.DeadlineExceeded());
+            return;
+        }
+
+        task.Request.Execute(snapshot, task.Region, clock);
+        if (task.Request.Sent is { Bytes: > 0 } sent)
+            task.Request.Load?.AddRead(sent.Bytes, sent.Rows);
     }
 
     public static PeerMessage.Decided Execute(IReadOnlyList<DecisionTask> tasks, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)

@@ -45,19 +45,12 @@ internal sealed class SafeTimestamps(
     /// <returns>Whether to start a round. If so, the caller gets a timestamp from PD and calls <see cref="Begin"/>.</returns>
     public bool Tick(TimeSpan now)
     {
-        var (isAsked, leaders) = (false, new SortedSet<ulong>());
-        foreach (var (_, progress) in peers.All)
-        {
-            isAsked |= progress.TakeAsked();
-            leaders.Add(progress.LeaderStoreId);
-        }
-
-        if (isAsked)
+        if (peers.TakeAsked())
             _askedUntil = now + keepFor;
         if (now < _askedUntil)
         {
             Want(now);
-            foreach (var store in leaders.Where(s => s != 0 && s != storeId))
+            foreach (var store in peers.LeaderStores.Where(s => s != 0 && s != storeId))
                 want(store);
         }
 

@@ -49,6 +49,8 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
 
     public override bool IsScan => false;
 
+    public override bool IsQuick => true;
+
     public override ByteString PickKey(Random random) => _key;
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);

@@ -16,6 +16,8 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     public override bool IsScan => false;
 
+    public override bool IsQuick => true;
+
     public override ByteString PickKey(Random random) => _key;
 
     public override bool Covers(ByteString regionKey) => regionKey.Equals(_key);

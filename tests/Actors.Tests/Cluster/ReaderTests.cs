@@ -33,7 +33,7 @@ public sealed class ReaderTests
             for (var i = 0; i < 20; i++)
             {
                 await cluster.Client.PutAsync("a", $"{i}");
-                Assert.Equal($"{i}", await cluster.Client.GetAsync("a"));
+                Assert.Equal($"{i}", await GetFromReaderAsync(cluster, "a"));
             }
 
             Assert.False(behind.HasBegun);
@@ -63,7 +63,7 @@ public sealed class ReaderTests
                 () => searches.Exists(s => s.HasBegun), $"one has begun ({string.Join("; ", searches.Select(s => s.Failure))})");
 
             for (var i = 0; i < 20; i++)
-                Assert.Equal("1", await cluster.Client.GetAsync("a"));
+                Assert.Equal("1", await GetFromReaderAsync(cluster, "a"));
         }
         finally
         {
@@ -92,6 +92,13 @@ public sealed class ReaderTests
         await Eventually.TrueAsync(() => router.Find(leader.Status.Region.Id) is { } next && !next.Equals(peer), "the peer has come back");
         await cluster.AllReplicasAreEqualAsync();
         Assert.Same(engines, leader.Node.Tikv.Engines);
+    }
+
+    /// <summary>Uses a batch get, because a peer answers a single get itself if the key is in memory.</summary>
+    private static async Task<string> GetFromReaderAsync(TestCluster cluster, string key)
+    {
+        var response = await cluster.Client.SendAsync<RawBatchGetResponse>(() => new RawBatchGetRequest { Keys = { TestClient.Key(key) } });
+        return response.Pairs.Single().Value.ToStringUtf8();
     }
 
     private sealed class DamagedRead(PeerStatus leader) : ReadRequest(

@@ -1,3 +1,8 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using TiKvActors.Protocol;
+using TiKvActors.Storage;
+
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>PD moves leaders and peers of real nodes by itself.</summary>
@@ -22,6 +27,26 @@ public sealed class SchedulingTests
         await load.ProgressAsync(50);
         await load.StopAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Snapshot_is_no_faster_than_its_sender_and_its_receiver_allow(bool limitsSender)
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            2, "tikv.storage.snapshot-chunk-size = 50000", c => c.Node(limitsSender ? 1 : 2).Config += "\ntikv.snapshot.max-rate = 100000", later: 1);
+        for (var i = 0; i < 40; i++)
+            await cluster.Client.PutAsync($"{i}", new string('v', 10_000));
+        cluster.Node(2).Start();
+        var (watch, times) = (Stopwatch.StartNew(), new ConcurrentQueue<TimeSpan>());
+        cluster.Node(2).Tikv.FailPoints.Set(FailPoints.StagingBegun, () => times.Enqueue(watch.Elapsed));
+        cluster.Node(2).Tikv.FailPoints.Set(FailPoints.SnapshotStaged, () => times.Enqueue(watch.Elapsed));
+        await Eventually.TrueAsync(
+            async () => (await cluster.Client.AskPdAsync<SetReplicasResponse>(new SetReplicasRequest { Replicas = 2 })).Header.Error is null,
+            "PD wants a replica on the new store");
+        await Eventually.TrueAsync(() => cluster.Node(2).Checksums().Values.Any(c => c.Sum.TotalBytes > 400_000), "the new store has the data");
+        Assert.InRange(times.Last() - times.First(), TimeSpan.FromSeconds(3), TimeSpan.MaxValue);
     }
 
     [Fact]

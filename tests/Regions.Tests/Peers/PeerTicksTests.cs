@@ -60,7 +60,9 @@ public sealed class PeerTicksTests
         _peer.Skip(int.MaxValue);
         Assert.DoesNotContain(true, Advance(1000));
         Assert.Equal(0, _peer.TakePassed());
+        Assert.False(_peer.AreNeeded);
         _peer.Skip(0);
+        Assert.True(_peer.AreNeeded);
         Assert.Equal([true], Advance(1));
         Assert.Equal(1, _peer.TakeDue());
     }
