@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using Akka.Actor;
 using Akka.Configuration;
@@ -35,67 +36,82 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
         public override void Shutdown() => _isShutDown = true;
     }
 
+    [SuppressMessage("Design", "CA1001", Justification = "Threads may outlive their actor system, so the garbage collector releases the semaphore.")]
     private sealed class Threads
     {
-        private readonly object _lock = new();
+        private readonly Lock _lock = new();
         private readonly SharedWork _work = new(Math.Max(2, Environment.ProcessorCount));
 
-        /// <summary>The number of threads that run, including those that were started or woken and don't have the lock yet.</summary>
+        /// <summary>Released outside of the lock: a woken thread often takes the core of the one that woke it, and would then wait for its lock.</summary>
+        private readonly Semaphore _wakeUps = new(0, int.MaxValue);
+
+        /// <summary>The number of threads that run, including those that are about to be started or woken.</summary>
         private int _running;
 
         private int _sleeping;
 
-        /// <summary>The number of sleeping threads that were woken and don't have the lock yet.</summary>
-        private int _woken;
-
         public void Execute(IRunnable run, bool gathers)
         {
+            bool wakes;
             lock (_lock)
             {
                 if (!_work.Add(run, gathers, _running, Environment.TickCount64))
                     return;
                 _running++;
-                if (_sleeping > 0)
-                {
-                    _sleeping--;
-                    _woken++;
-                    Monitor.Pulse(_lock);
-                }
-                else
-                {
-                    new Thread(Serve) { IsBackground = true, Name = "tikv.actors" }.Start();
-                }
+                wakes = TryRemoveSleeper();
             }
+
+            if (wakes)
+                _wakeUps.Release();
+            else
+                new Thread(Serve) { IsBackground = true, Name = "tikv.actors" }.UnsafeStart();
         }
 
         private void Serve()
         {
-            while (Next() is { } run)
-                run.Run();
+            do
+            {
+                while (Next() is { } run)
+                    run.Run();
+            }
+            while (Sleep());
         }
 
-        /// <returns>The next work item; null if there was none for a while, so that the thread ends.</returns>
+        /// <returns>The next work item; null if there is none. The thread then counts as sleeping.</returns>
         private IRunnable? Next()
         {
             lock (_lock)
             {
-                while (true)
-                {
-                    if (_work.Take(Environment.TickCount64) is { } run)
-                        return run;
-                    _running--;
-                    _sleeping++;
-                    while (_woken == 0)
-                    {
-                        if (Monitor.Wait(_lock, IdleTimeout) || _woken > 0)
-                            continue;
-                        _sleeping--;
-                        return null;
-                    }
+                if (_work.Take(Environment.TickCount64) is { } run)
+                    return run;
+                _running--;
+                _sleeping++;
+                return null;
+            }
+        }
 
-                    _woken--;
+        /// <returns>False if no work has come for a while, so that the thread ends.</returns>
+        private bool Sleep()
+        {
+            while (!_wakeUps.WaitOne(IdleTimeout))
+            {
+                // If no thread counts as sleeping any more, a wake-up for this one is on its way.
+                lock (_lock)
+                {
+                    if (TryRemoveSleeper())
+                        return false;
                 }
             }
+
+            return true;
+        }
+
+        private bool TryRemoveSleeper()
+        {
+            if (_sleeping == 0)
+                return false;
+            _sleeping--;
+            return true;
         }
     }
 }

@@ -191,7 +191,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         where TRequest : class, IPdRequest
         where TResponse : class, IPdResponse
     {
-        var open = Channel.CreateBounded<Task<TResponse>>(MaxOpen);
+        var open = Channel.CreateBounded<Task<TResponse>>(new BoundedChannelOptions(MaxOpen) { AllowSynchronousContinuations = true });
         await Duplex.RunAsync(context.CancellationToken, ReadAsync, WriteAsync).ConfigureAwait(false);
 
         async Task ReadAsync(CancellationToken cancellation)
