@@ -15,8 +15,8 @@ internal sealed class BatchStream
     /// <summary>The limit of requests that are unanswered, or whose answers the client has not taken. A client that sends more has to wait.</summary>
     private const int MaxOpen = 4096;
 
-    private readonly Channel<(BatchCommandsResponse Batch, int Bytes)> _answers = Channel.CreateUnbounded<(BatchCommandsResponse, int)>(
-        new UnboundedChannelOptions { SingleReader = true, SingleWriter = true, AllowSynchronousContinuations = true });
+    private readonly Channel<(BatchCommandsResponse Batch, int Bytes)> _answers =
+        Channel.CreateUnbounded<(BatchCommandsResponse, int)>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
     private readonly SemaphoreSlim _room = new(0);
     private readonly UntakenAnswers _untaken = new();
     private readonly IActorRef _kv;
