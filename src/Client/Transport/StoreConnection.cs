@@ -172,7 +172,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         // The batch may have become full before the other threads could see the wait.
         if (HasFullBatch)
             return;
-        await gathered.Task.WaitAsync(_gatherTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAny(gathered.Task, Task.Delay(_gatherTime)).ConfigureAwait(false);
     }
 
     private void EndGathering() => Interlocked.Exchange(ref _gathered, null)?.SetResult();
