@@ -79,7 +79,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>Returns whether this request, if it reads at a timestamp, reads the key.</summary>
     public virtual bool Covers(ByteString key) => false;
 
-    /// <summary>Reads and answers, on a reader's thread unless <see cref="IsQuick"/>. An exception fails the request.</summary>
+    /// <summary>Reads and answers. On a reader's thread, an exception fails the request. See <see cref="IsQuick"/> for the peer's thread.</summary>
     /// <param name="region">The region at the moment when the read was found to be linearizable. Its range bounds scans.</param>
     public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 

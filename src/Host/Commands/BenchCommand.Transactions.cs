@@ -33,7 +33,7 @@ internal static partial class BenchCommand
     {
         var command = new Command(
             "txn",
-            "Run transactions that write uniformly chosen keys\n\n"
+            "Run transactions that write random keys\n\n"
                 + "Example: ./tkv bench txn --clients 64 --writes 2\n"
                 + "Contention for a single key: ./tkv bench txn --clients 2000 --keys 1 --increment --pessimistic")
             { _writes, _pessimistic, _increment, _apart };

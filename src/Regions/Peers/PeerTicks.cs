@@ -15,7 +15,7 @@ internal sealed class PeerTicks(StoreTicks store)
 
     private long _counted = store.Count;
 
-    /// <summary>False while the peer waits for no tick. The store need not call <see cref="IsDue"/> then.</summary>
+    /// <summary>True if the peer has asked for a tick. Only then does the store have to call <see cref="IsDue"/>.</summary>
     public bool AreNeeded => _asked != long.MaxValue;
 
     /// <summary>Called by the store after each tick. Returns true, once, if the peer needs <see cref="PeerMessage.Tick"/> now.</summary>

@@ -13,7 +13,7 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
     /// <summary>The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.</summary>
     public const int MaxReads = 64, MaxBytes = 256 << 10;
 
-    /// <summary>A failed attempt costs as much as several reads. After one, this many calls leave everything to the readers.</summary>
+    /// <summary>The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an exception.</summary>
     public const int CallsAfterMiss = 64;
 
     private int _callsToSkip;

@@ -55,13 +55,9 @@ public sealed partial class JournalEngine
     });
 
     /// <summary>
-    /// Appends events in order; they are durable when the task completes. The caller encodes the records, so that this method can't fail
-    /// half-way.
+    /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes the records, so that
+    /// this method can't fail half-way.
     /// </summary>
-    internal Task AppendAsync(string persistenceId, IReadOnlyList<(long SequenceNr, byte[] Record)> events) =>
-        AppendAsync([.. events.Select(e => (persistenceId, e.SequenceNr, e.Record))]);
-
-    /// <summary>Appends events of any persistence ids, all with the same sync.</summary>
     internal Task AppendAsync(List<(string PersistenceId, long SequenceNr, byte[] Record)> events)
     {
         long bytes = 0;

@@ -49,7 +49,10 @@ public sealed class QuickReadsTests : IDisposable
         Assert.Equal(1, Answered(Small));
     }
 
-    /// <summary>Returns the number of gets that are answered at once. Checks that exactly the others are left for a reader.</summary>
+    /// <summary>
+    /// Passes a get for each key to <see cref="QuickReads"/>, and returns how many it answers. Asserts that it hands back every unanswered get, and no
+    /// answered one.
+    /// </summary>
     private int Answered(params byte[] keys)
     {
         var tasks = keys.Select(key => new ReadTask(new Get(key), new Region())).ToList();
