@@ -134,25 +134,15 @@ internal sealed class CrashRun : IDisposable
 
     private async Task EndAsync()
     {
-        const int attempts = 10;
-        for (var attempt = 1; ; attempt++)
+        await using (var playground = await StartAsync())
         {
-            await using (var playground = await StartAsync())
-            {
-                await using var tikv = await ConnectAsync(playground);
-                var client = tikv.Raw;
-                await _load.VerifyAsync(client);
-                var status = await playground.TerminateAsync();
-                if (status != 0)
-                    throw new InvalidOperationException($"exit status {status}:\n{playground.Output}");
-            }
-
-            // A follower may have been stopped before it applied the last entries.
-            if (Replicas.AreEqual(Data))
-                return;
-            if (attempt == attempts)
-                throw new LostWriteException($"replicas never had the same applied index in {attempts} runs");
+            await using var tikv = await ConnectAsync(playground);
+            await _load.VerifyAsync(tikv.Raw);
+            if (await playground.TerminateAsync() is not 0 and var status)
+                throw new InvalidOperationException($"exit status {status}:\n{playground.Output}");
         }
+
+        await Replicas.CheckAsync(Data, StartAsync);
     }
 
     private string Arguments => $"--data \"{Data}\" --config \"{_folder.File("crash.conf")}\"";

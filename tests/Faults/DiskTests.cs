@@ -185,22 +185,8 @@ public sealed class DiskTests
     internal static int Count(PlaygroundProcess playground, string what, string where) =>
         playground.Output.Split('\n').Count(l => l.Contains(what, StringComparison.Ordinal) && l.Contains(where, StringComparison.Ordinal));
 
-    /// <summary>
-    /// Checks that the replicas are equal. A follower may have been stopped before it applied the last entries; then this starts the playground
-    /// again, so that it can apply them.
-    /// </summary>
-    internal static async Task ReplicasAreEqualAsync(string root, TemporaryDirectory folder)
-    {
-        for (var attempt = 0; !Replicas.AreEqual(root); attempt++)
-        {
-            Assert.True(attempt < 10, "the replicas never had the same applied index");
-            await using var playground = await StartAsync(root, folder, "", null);
-            await using var tikv = await ConnectAsync(playground);
-            var client = tikv.Raw;
-            await client.PutAsync("last"u8.ToArray(), Encoding.UTF8.GetBytes($"{attempt}"));
-            Assert.Equal(0, await playground.TerminateAsync());
-        }
-    }
+    internal static Task ReplicasAreEqualAsync(string root, TemporaryDirectory folder) =>
+        Replicas.CheckAsync(root, () => StartAsync(root, folder, "", null));
 
     internal static byte[] Key(int number) => Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"key{number:D6}"));
 }

@@ -1,16 +1,54 @@
+using System.Globalization;
+using TiKvActors.Client;
+using TiKvActors.Host.Tests;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Faults;
 
-/// <summary>Compares the replicas in the directories of a playground that isn't running.</summary>
+/// <summary>Compares the replicas in the directories of a playground.</summary>
 internal static class Replicas
 {
-    /// <summary>Checks that every region has the same content in all stores.</summary>
-    /// <returns>False if the replicas of a region have not applied the same entries and so can't be compared.</returns>
+    /// <summary>
+    /// Checks that every region has the same content in all stores of a playground that isn't running. If a follower was stopped before it applied the
+    /// last entries, runs the playground until it has applied them.
+    /// </summary>
     /// <exception cref="LostWriteException">Replicas differ.</exception>
-    public static bool AreEqual(string root)
+    public static async Task CheckAsync(string root, Func<Task<PlaygroundProcess>> start)
+    {
+        // PD may still move a leader between the regions' hibernation and the stop. The new leader's first entry then needs another run.
+        const int maxRuns = 3;
+        for (var runs = 0; !AreEqual(root); runs++)
+        {
+            if (runs == maxRuns)
+                throw new LostWriteException($"replicas have different applied indexes although all regions hibernated, in {maxRuns} runs");
+            await using var playground = await start();
+            await AllHibernateAsync(playground);
+            if (await playground.TerminateAsync() is not 0 and var status)
+                throw new InvalidOperationException($"exit status {status}:\n{playground.Output}");
+        }
+    }
+
+    /// <summary>Waits until all peers of all stores hibernate. A peer does so only when it has applied its leader's whole log.</summary>
+    private static async Task AllHibernateAsync(PlaygroundProcess playground)
+    {
+        await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
+        var peers = (await tikv.Admin.ListRegionsAsync()).Sum(region => region.Region.Peers.Count);
+        using var http = new HttpClient();
+        var hibernating = 0;
+        await Eventually.TrueAsync(
+            async () => (hibernating = CountHibernating(await http.GetStringAsync($"{playground.Management}/metrics"))) >= peers,
+            () => $"all {peers} peers to hibernate, but only {hibernating} do:\n{playground.Output}");
+    }
+
+    private static int CountHibernating(string metrics) => metrics.Split('\n')
+        .Where(line => line.StartsWith("tikv_store_hibernated_regions{", StringComparison.Ordinal))
+        .Sum(line => int.Parse(line.Split(' ')[^1], CultureInfo.InvariantCulture));
+
+    /// <returns>False if the replicas of a region have not applied the same entries and so can't be compared.</returns>
+    private static bool AreEqual(string root)
     {
         var replicas = Directory.GetDirectories(root, "store-*").SelectMany(Read).ToLookup(r => r.RegionId);
         if (replicas.Count == 0)
@@ -27,12 +65,13 @@ internal static class Replicas
         return true;
     }
 
+    /// <summary>Reads a store's replicas. Leaves out the meta group, in which PD writes until the moment when it stops.</summary>
     private static List<Replica> Read(string directory)
     {
         using var engines = StoreEngines.Open(directory);
         using var snapshot = engines.Data.NewSnapshot();
         return engines.Data.ReadRegionStates()
-            .Where(s => s.State == PeerState.Normal)
+            .Where(s => s.State == PeerState.Normal && s.Region.Id != MetaRegion.Id)
             .Select(s => new Replica(
                 s.Region.Id,
                 Path.GetFileName(directory),
