@@ -23,6 +23,9 @@ internal interface IPlaygroundNode
     /// <summary>Completes when the node answers on its ports for clients, if it has any.</summary>
     Task ClientsServedAsync();
 
+    /// <summary>Describes what the node lacks to be ready; empty if it is ready.</summary>
+    Task<string> MissingAsync();
+
     /// <summary>Stops the store in an orderly way.</summary>
     /// <param name="handsOver">Whether the store first hands its regions over to other stores. False if those stop as well.</param>
     Task StopAsync(bool handsOver = true);

@@ -58,6 +58,8 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
 
     public Task ClientsServedAsync() => AskAsync(NodeRunner.ClientsServed);
 
+    public async Task<string> MissingAsync() => IsRunning ? await AskAsync(NodeRunner.Missing) : "it is not running";
+
     /// <summary>Stops the process in an orderly way. If it doesn't end in time, it is killed.</summary>
     public async Task StopAsync(bool handsOver = true)
     {

@@ -15,6 +15,9 @@ internal sealed class NodeRunner
     /// <summary>Asks for an answer once clients are served.</summary>
     public const string ClientsServed = "clients-served";
 
+    /// <summary>Asks what the node lacks to be ready.</summary>
+    public const string Missing = "missing";
+
     /// <summary>Stops the store after it has handed its regions over to other stores.</summary>
     public const string Stop = "stop";
 
@@ -87,6 +90,7 @@ internal sealed class NodeRunner
             Say(Answer + (words switch
             {
                 [ClientsServed] => await ClientsServedAsync(),
+                [Missing] => await _node.MissingAsync(),
                 ["checksums"] => _node.Checksums(),
                 ["transfer", var region, var store] => await _node.TransferLeaderAsync(Number(region), Number(store)),
                 _ => throw new CommandException(ExitCode.BadUsage, $"no such command: {string.Join(' ', words)}"),

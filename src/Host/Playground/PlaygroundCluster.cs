@@ -17,6 +17,7 @@ namespace TiKvActors.Host.Playground;
 internal sealed class PlaygroundCluster : IAsyncDisposable
 {
     private static readonly TimeSpan _startTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(10);
 
     private readonly PlaygroundOptions _options;
     private readonly Output _output;
@@ -103,7 +104,9 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     {
         // Check this first: a store that fails late has already created its directory.
         var empty = _nodes.Select(n => n.Number).Where(n => !StoreEngines.Exist(PlaygroundNode.DirectoryOf(Root, n))).ToHashSet();
-        var starts = await Task.WhenAll(_nodes.Select(TryStartAsync));
+        var starting = _nodes.Select(TryStartAsync).ToList();
+        var starts = await WaitAsync(Task.WhenAll(starting), () => Task.FromResult(string.Join(
+            "; ", _nodes.Where((_, i) => !starting[i].IsCompleted).Select(n => $"store {n.Number} is still opening its directory and ports"))));
         var down = _nodes.Zip(starts, (node, failure) => (node.Number, Failure: failure)).Where(s => s.Failure is not null).ToList();
         if (down.Count == 0)
             return;
@@ -159,10 +162,33 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         if (pds.Count == 0)
             return;
         var options = new TikvClientOptions { ConnectTimeout = _startTimeout, CallTimeout = _startTimeout, Tls = pds[0].Common.Tls.ForClients() };
-        await using var client = await TikvClient.ConnectAsync(string.Join(',', pds.Select(p => p.PdAddress)), options, cancellation);
+        await using var client = await WaitAsync(
+            TikvClient.ConnectAsync(string.Join(',', pds.Select(p => p.PdAddress)), options, cancellation),
+            () => MissingAsync("no connection to PD", running));
         var key = "tkv"u8.ToArray();
-        await (client.Admin.KeyKind == KeyKind.Transactional
-            ? client.Transactions.ReadCommitted().GetAsync(key, cancellation) : client.Raw.GetAsync(key, cancellation));
+        await WaitAsync(
+            client.Admin.KeyKind == KeyKind.Transactional
+                ? client.Transactions.ReadCommitted().GetAsync(key, cancellation) : client.Raw.GetAsync(key, cancellation),
+            () => MissingAsync("no region's leader has answered a read", running));
+    }
+
+    /// <summary>Waits for a step of the start. If that takes long, tells the user now and then what is missing.</summary>
+    private async Task<T> WaitAsync<T>(Task<T> step, Func<Task<string>> missing)
+    {
+        while (await Task.WhenAny(step, Task.Delay(_reportInterval)) != step)
+        {
+            _output.Message($"waiting: {await missing()}");
+            _output.Flush();
+        }
+
+        return await step;
+    }
+
+    /// <summary>Describes what the cluster lacks, and then what each store lacks that isn't ready.</summary>
+    private static async Task<string> MissingAsync(string ofCluster, IEnumerable<IPlaygroundNode> running)
+    {
+        var stores = await Task.WhenAll(running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; store {n.Number}: {what}" : ""));
+        return ofCluster + string.Concat(stores);
     }
 
     /// <summary>Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.</summary>

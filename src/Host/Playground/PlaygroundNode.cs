@@ -74,6 +74,8 @@ internal sealed class PlaygroundNode(
 
     public Task ClientsServedAsync() => _host?.Clients?.Serving ?? Task.CompletedTask;
 
+    public async Task<string> MissingAsync() => _host is { } host ? (await NodeReadiness.OfAsync(host)).Missing : "it is not running";
+
     public async Task StopAsync(bool handsOver = true)
     {
         if (_host is not { } host)
