@@ -37,7 +37,7 @@ internal sealed partial class PdState
     }
 
     private GetClusterIdentityResponse Identity() =>
-        new() { Header = Ok(), ApiVersion = ApiVersion, Bootstrapped = IsBootstrapped, KeyKind = _keyKind };
+        new() { Header = Ok(), ApiVersion = ApiVersion, Bootstrapped = IsBootstrapped, KeyKind = _keyKind, LeaderUrl = config.ClientUrl };
 
     /// <returns>The error response; null if the request is valid and <see cref="TimestampOracle{TCaller}"/> has to answer it.</returns>
     public TsoResponse? Refuse(TsoRequest request)

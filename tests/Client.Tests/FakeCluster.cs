@@ -52,6 +52,9 @@ internal sealed partial class FakeCluster : ITransport
     /// <summary>host:port of each of the three stores.</summary>
     public IReadOnlyList<string> Addresses { get; set; } = ["n1:1", "n2:2", "n3:3"];
 
+    /// <summary>The URL of the node that runs PD; empty if the cluster doesn't tell it.</summary>
+    public string LeaderUrl { get; set; } = "";
+
     /// <summary>Called first for each request to a store. The cluster answers if this is null or returns null.</summary>
     public KvHandler? OnKv { get; set; }
 
@@ -199,7 +202,7 @@ internal sealed partial class FakeCluster : ITransport
         switch (request)
         {
             case GetClusterIdentityRequest:
-                return new GetClusterIdentityResponse { Header = header, ApiVersion = ApiVersion, Bootstrapped = true };
+                return new GetClusterIdentityResponse { Header = header, ApiVersion = ApiVersion, Bootstrapped = true, LeaderUrl = LeaderUrl };
             case GetAllStoresRequest:
                 return new GetAllStoresResponse
                 {

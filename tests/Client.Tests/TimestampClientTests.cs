@@ -13,6 +13,18 @@ public class TimestampClientTests
 
     private IEnumerable<uint> Counts => _cluster.PdRequests.Select(r => r.Request).OfType<TsoRequest>().Select(r => r.Count);
 
+    /// <summary>An address that the user has not listed may not be reachable from the client.</summary>
+    [Theory]
+    [InlineData("n1:1,n2:2", "n2:2")]
+    [InlineData("n1:1,n3:3", "n1:1")]
+    public async Task Requests_go_to_the_node_that_runs_PD_if_it_is_one_of_the_endpoints(string endpoints, string asked)
+    {
+        _cluster.LeaderUrl = "http://n2:2";
+        await using var tikv = await _cluster.ConnectAsync(endpoints: endpoints);
+        await tikv.Admin.GetTimestampAsync();
+        Assert.Equal(asked, _cluster.PdRequests.Single(r => r.Request is TsoRequest).Address);
+    }
+
     [Fact]
     public async Task Callers_that_arrive_during_a_request_share_the_next_one()
     {

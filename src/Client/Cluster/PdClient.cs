@@ -8,8 +8,9 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them. With TiKV, most requests must go
-/// to the leader of PD, and the other PD members name that leader. Thread-safe.
+/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them, but the client begins with
+/// the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests must go to the leader of PD, and the other PD members
+/// name that leader. Thread-safe.
 /// </summary>
 internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment) : IPdCalls
 {
@@ -46,7 +47,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     ClusterId = identity.Header.ClusterId;
                     // For TiKV's PD, the current endpoint is already set to the leader.
                     if (answer.Status is null)
-                        _current = address;
+                        _current = ListedAddressOf(identity.LeaderUrl) ?? address;
                     return identity;
                 }
 
@@ -144,9 +145,13 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         return AddressOfLeader(members.Response);
     }
 
-    private static string? AddressOfLeader(GetMembersResponse? members) =>
-        members?.Leader?.ClientUrls.FirstOrDefault() is { } url && url.IndexOf("://", StringComparison.Ordinal) is >= 0 and var scheme
-            ? url[(scheme + 3)..].TrimEnd('/') : null;
+    private static string? AddressOfLeader(GetMembersResponse? members) => AddressOf(members?.Leader?.ClientUrls.FirstOrDefault());
+
+    /// <returns>HOST:PORT of the URL if it is one of the client's endpoints, otherwise null.</returns>
+    private string? ListedAddressOf(string url) => AddressOf(url) is { } address && endpoints.Any(e => e.ToString() == address) ? address : null;
+
+    private static string? AddressOf(string? url) =>
+        url?.IndexOf("://", StringComparison.Ordinal) is >= 0 and var scheme ? url[(scheme + 3)..].TrimEnd('/') : null;
 
     /// <summary>Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the stores.</summary>
     private async Task<Answer<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
