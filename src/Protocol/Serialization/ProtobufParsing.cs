@@ -72,8 +72,8 @@ internal static class ProtobufLengths
     private const int LargestForQuickLook = 1 << 25;
 
     /// <summary>
-    /// Returns whether the bytes may contain a length near 2^31. The varint of such a length has the four high bits of its fourth byte and
-    /// the three low bits of its fifth byte set. Text never contains such bytes, and random data about once in a thousand bytes.
+    /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is for the fourth byte of
+    /// its varint, which has the four high bits set. Text never contains such a varint, and random data seldom does.
     /// </summary>
     public static bool MayOverflow(ReadOnlySpan<byte> bytes)
     {
@@ -85,12 +85,15 @@ internal static class ProtobufLengths
             if (next < 0)
                 return false;
             from += next;
-            if ((bytes[from + 1] & 7) == 7 && (bytes[from - 1] & bytes[from - 2] & bytes[from - 3] & 0x80) != 0)
+            if ((bytes[from - 1] & bytes[from - 2] & bytes[from - 3] & 0x80) != 0 && Low31Bits(bytes.Slice(from - 3, 5)) > int.MaxValue - bytes.Length)
                 return true;
         }
 
         return false;
     }
+
+    private static int Low31Bits(ReadOnlySpan<byte> varint) =>
+        (varint[0] & 0x7F) | (varint[1] & 0x7F) << 7 | (varint[2] & 0x7F) << 14 | (varint[3] & 0x7F) << 21 | (varint[4] & 7) << 28;
 
     /// <exception cref="InvalidDataException">A field ends after the message that contains it, or the bytes are not a field.</exception>
     public static void Check(ReadOnlySpan<byte> bytes, MessageDescriptor message, int depth = 0)
