@@ -227,16 +227,17 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Removes the oldest durable entries from memory. Entries that were handed out are removed above <paramref name="maxHandedOut"/> bytes. All
-    /// others would have to be read back to be applied, so they are removed only above <paramref name="maxTotal"/> bytes.
+    /// Removes the oldest durable entries from memory. Entries that were handed out are removed up to <paramref name="replicatedTo"/>, and later
+    /// ones above <paramref name="maxHandedOut"/> bytes. All others would have to be read back to be applied, so they are removed only above
+    /// <paramref name="maxTotal"/> bytes.
     /// </summary>
-    public void Evict(long maxHandedOut, long maxTotal)
+    /// <param name="replicatedTo">The last index that no follower needs from this log.</param>
+    public void Evict(ulong replicatedTo, long maxHandedOut, long maxTotal)
     {
-        while (_cache.Count > 0 && _cache.FirstIndex <= DurableIndex
-            && _cache.Bytes > (_cache.FirstIndex <= HandedOut ? maxHandedOut : maxTotal))
-        {
+        while (_cache.Count > 0 && _cache.FirstIndex <= DurableIndex && _cache.Bytes > LimitAt(_cache.FirstIndex))
             _cache.RemoveFirst();
-        }
+
+        long LimitAt(ulong index) => index > HandedOut ? maxTotal : index > replicatedTo ? maxHandedOut : 0;
     }
 
     private void RemoveFrom(ulong index, ulong newTerm)

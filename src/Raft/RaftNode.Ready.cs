@@ -242,5 +242,17 @@ public sealed partial class RaftNode
             _applyingBytes -= _applying.Dequeue().Bytes;
     }
 
-    private void Evict() => _log.Evict(_config.MaxCachedLogBytes, _config.MaxCachedLogBytes + _config.MaxPendingBytes);
+    private void Evict() => _log.Evict(LastIndexOfAllFollowers(), _config.MaxCachedLogBytes, _config.MaxCachedLogBytes + _config.MaxPendingBytes);
+
+    /// <summary>Returns the last index that all followers of this peer are known to have. Only a leader has followers.</summary>
+    private ulong LastIndexOfAllFollowers()
+    {
+        var index = LastIndex;
+        for (var i = 0; i < _progress.Count; i++)
+        {
+            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id)
+                index = Math.Min(index, peer.Match);
+        }
+        return index;
+    }
 }

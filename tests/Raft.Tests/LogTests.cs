@@ -122,7 +122,7 @@ public class LogTests
         log.CommitTo(10);
         log.HandOutTo(10);
         log.ApplyTo(8);
-        log.Evict(0, long.MaxValue);
+        log.Evict(0, 0, long.MaxValue);
         Assert.Equal((11UL, 0L), (log.FirstCachedIndex, log.CachedBytes));
 
         log.Compact(8);
@@ -139,17 +139,29 @@ public class LogTests
         var log = Log();
         for (ulong i = 6; i < 16; i++)
             log.Append(Entry(i, 6, bytes: 52));
-        log.Evict(0, 0);
+        log.Evict(0, 0, 0);
         Assert.Equal(1000, log.CachedBytes);
 
         Write(log);
-        log.Evict(0, 500);
+        log.Evict(0, 0, 500);
         Assert.Equal(500, log.CachedBytes);
 
         log.CommitTo(15);
         log.HandOutTo(13);
-        log.Evict(0, 500);
+        log.Evict(0, 0, 500);
         Assert.Equal(14UL, log.FirstCachedIndex);
+    }
+
+    [Fact]
+    public void Eviction_removes_applied_entries_that_no_follower_needs_even_below_the_limit()
+    {
+        var log = Log(6, 6, 6, 6, 6);
+        log.CommitTo(10);
+        log.HandOutTo(9);
+        log.Evict(replicatedTo: 7, long.MaxValue, long.MaxValue);
+        Assert.Equal(8UL, log.FirstCachedIndex);
+        log.Evict(replicatedTo: 10, long.MaxValue, long.MaxValue);
+        Assert.Equal(10UL, log.FirstCachedIndex);
     }
 
     [Fact]
