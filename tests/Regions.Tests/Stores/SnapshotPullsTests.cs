@@ -5,13 +5,17 @@ namespace TiKvActors.Regions.Tests.Stores;
 
 public sealed class SnapshotPullsTests
 {
+    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+
     private readonly List<string> _started = [];
     private readonly List<string> _told = [];
     private readonly List<(string Peer, string Why)> _failures = [];
     private readonly SnapshotPulls<string, string> _pulls;
+    private TimeSpan _now;
 
     public SnapshotPullsTests() => _pulls = new SnapshotPulls<string, string>(
         2,
+        _patience,
         (peer, _) =>
         {
             _started.Add($"for {peer}");
@@ -26,16 +30,16 @@ public sealed class SnapshotPullsTests
     [Fact]
     public void Receiver_of_a_stopped_peer_ends_before_the_next_pull_of_its_region_begins()
     {
-        _pulls.Pull("first", Of(1));
+        _pulls.Pull("first", Of(1), _now);
         _pulls.PeerStopped("first");
         Assert.Equal(["for first"], _told);
 
-        _pulls.Pull("second", Of(1));
+        _pulls.Pull("second", Of(1), _now);
         Assert.Equal(["for first"], _started);
         Assert.Equal([("second", "an earlier transfer of a snapshot of the region has not ended yet")], _failures);
 
-        Assert.True(_pulls.ReceiverStopped("for first"));
-        _pulls.Pull("second", Of(1));
+        Assert.True(_pulls.ReceiverStopped("for first", _now));
+        _pulls.Pull("second", Of(1), _now);
         Assert.Equal(["for first", "for second"], _started);
         Assert.Equal(["for second"], _pulls.Receivers);
         _pulls.PeerStopped("first");
@@ -43,16 +47,31 @@ public sealed class SnapshotPullsTests
     }
 
     [Fact]
-    public void Number_of_pulls_is_limited_and_a_peer_learns_when_its_receiver_ends()
+    public void Pulls_beyond_the_limit_wait_for_their_turn_and_a_peer_learns_when_its_receiver_ends()
     {
-        _pulls.Pull("a", Of(1));
-        _pulls.Pull("b", Of(2));
-        _pulls.Pull("c", Of(3));
-        Assert.Equal([("c", "this store is already receiving 2 snapshots (tikv.snapshot.max-receiving)")], _failures);
-        Assert.True(_pulls.ReceiverStopped("for a"));
-        Assert.Equal(("a", "the receiver has stopped"), _failures[^1]);
-        Assert.False(_pulls.ReceiverStopped("for a"));
-        _pulls.Pull("c", Of(3));
+        _pulls.Pull("a", Of(1), _now);
+        _pulls.Pull("b", Of(2), _now);
+        _pulls.Pull("stopped", Of(3), _now);
+        _pulls.Pull("c", Of(4), _now);
+        _pulls.Pull("d", Of(5), _now);
+        _pulls.PeerStopped("stopped");
+        Assert.True(_pulls.ReceiverStopped("for a", _now));
+        Assert.False(_pulls.ReceiverStopped("for a", _now));
+        Assert.Equal([("a", "the receiver has stopped")], _failures);
+        Assert.Equal(["for a", "for b", "for c"], _started);
+    }
+
+    /// <summary>Its sender may be down. Then each of its snapshots would keep a receiver waiting.</summary>
+    [Fact]
+    public void Pull_fails_if_its_sender_has_dropped_the_snapshot_meanwhile()
+    {
+        _pulls.Pull("a", Of(1), _now);
+        _pulls.Pull("b", Of(2), _now);
+        _pulls.Pull("late", Of(3), _now);
+        _now += _patience;
+        _pulls.Pull("c", Of(4), _now);
+        Assert.True(_pulls.ReceiverStopped("for a", _now));
+        Assert.Equal(["a", "late"], _failures.Select(f => f.Peer));
         Assert.Equal(["for a", "for b", "for c"], _started);
     }
 }

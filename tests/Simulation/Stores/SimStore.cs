@@ -144,6 +144,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             Engine, Cluster.Snapshots.ChunkTimeout, StoreCluster.ClusterId, Id, (peer, message) => peer.Post(message), Events);
         _pulls = new SnapshotPulls<SimPeer, SimReceiver>(
             Cluster.Snapshots.MaxReceiving,
+            Cluster.Snapshots.ChunkTimeout,
             (peer, announcement) => new SimReceiver(this, peer, announcement),
             receiver => receiver.StopNow(),
             (peer, failed) => peer.Post(failed));
@@ -561,9 +562,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         });
     });
 
-    public void PullSnapshot(SimPeer peer, RaftMessage announcement) => _mailbox.Post(() => _pulls.Pull(peer, announcement));
+    public void PullSnapshot(SimPeer peer, RaftMessage announcement) => _mailbox.Post(() => _pulls.Pull(peer, announcement, Now));
 
-    public void OnReceiverStopped(SimReceiver receiver) => _mailbox.Post(() => _pulls.ReceiverStopped(receiver));
+    public void OnReceiverStopped(SimReceiver receiver) => _mailbox.Post(() => _pulls.ReceiverStopped(receiver, Now));
 
     // ---- clients
 
