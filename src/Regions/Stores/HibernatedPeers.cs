@@ -71,6 +71,7 @@ internal sealed class HibernatedPeers<TPeer>(
     private readonly SortedDictionary<ulong, Neighbour> _neighbours = [];
     private TimeSpan _lastTick;
     private TimeSpan _nextSigns;
+    private TimeSpan _checkedAt;
     private TimeSpan _nextCheck = TimeSpan.MaxValue;
 
     public int Count => _sleepers.Count;
@@ -139,7 +140,8 @@ internal sealed class HibernatedPeers<TPeer>(
         }
 
         SendSigns(now);
-        if (now >= _nextCheck)
+        // A check looks at all peers. If checks are rare, the peers that they wake also share their messages to other stores.
+        if (now >= _nextCheck && now - _checkedAt >= lossAfter)
             Check(now);
     }
 
@@ -167,7 +169,7 @@ internal sealed class HibernatedPeers<TPeer>(
 
     private void Check(TimeSpan now)
     {
-        _nextCheck = TimeSpan.MaxValue;
+        (_checkedAt, _nextCheck) = (now, TimeSpan.MaxValue);
         foreach (var sleeper in _sleepers.Values)
         {
             if (now < sleeper.CheckAt)

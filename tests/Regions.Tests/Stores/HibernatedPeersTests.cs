@@ -132,7 +132,7 @@ public sealed class HibernatedPeersTests
         Assert.Empty(_woken);
         Pass(6, hear: [2]);
         Assert.InRange(_woken.Count, 1, 30);
-        Pass(55, hear: [2]);
+        Pass(56, hear: [2]);
         Assert.Equal(100, _woken.Select(w => w.Split(' ')[0]).Distinct().Count());
         Assert.All(_woken, w => Assert.EndsWith("Check 0", w));
     }
