@@ -245,6 +245,7 @@ public sealed partial record TikvSettings
         Rows = Count(region, "split-keys"),
         ReadsPerSecond = Count(region, "split-qps"),
         ReadBytesPerSecond = Bytes(region, "split-bytes"),
+        ScanTimePerSecond = Positive(region, "split-scan-time"),
     };
 
     private static PeerConfig ReadPeer(Config region, Config raft, TimeSpan tick)

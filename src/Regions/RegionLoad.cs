@@ -8,13 +8,15 @@ internal sealed class RegionLoad(StoreCounters store)
 {
     private long _readBytes;
     private long _readRows;
+    private long _scanTicks;
     private long _writtenBytes;
     private long _writtenRows;
     private long _writeRequests;
     private long _readRequests;
 
-    public LoadTotals Totals =>
-        new(_writtenBytes, _writtenRows, Volatile.Read(ref _readBytes), Volatile.Read(ref _readRows), _writeRequests, _readRequests);
+    public LoadTotals Totals => new(
+        _writtenBytes, _writtenRows, Volatile.Read(ref _readBytes), Volatile.Read(ref _readRows), _writeRequests, _readRequests,
+        TimeSpan.FromTicks(Volatile.Read(ref _scanTicks)));
 
     public void AddRequests(int writes, int reads)
     {
@@ -36,12 +38,15 @@ internal sealed class RegionLoad(StoreCounters store)
         Interlocked.Add(ref _readRows, rows);
         store.AddRead(bytes, rows);
     }
+
+    /// <summary>Adds the time that a reader has spent on a scan. Thread-safe.</summary>
+    public void AddScanTime(TimeSpan time) => Interlocked.Add(ref _scanTicks, time.Ticks);
 }
 
 internal readonly record struct LoadTotals(
-    long WrittenBytes, long WrittenRows, long ReadBytes, long ReadRows, long WriteRequests, long ReadRequests)
+    long WrittenBytes, long WrittenRows, long ReadBytes, long ReadRows, long WriteRequests, long ReadRequests, TimeSpan ScanTime = default)
 {
     public static LoadTotals operator -(LoadTotals now, LoadTotals then) => new(
         now.WrittenBytes - then.WrittenBytes, now.WrittenRows - then.WrittenRows, now.ReadBytes - then.ReadBytes, now.ReadRows - then.ReadRows,
-        now.WriteRequests - then.WriteRequests, now.ReadRequests - then.ReadRequests);
+        now.WriteRequests - then.WriteRequests, now.ReadRequests - then.ReadRequests, now.ScanTime - then.ScanTime);
 }

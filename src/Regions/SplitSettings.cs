@@ -10,4 +10,6 @@ internal sealed record SplitSettings
     public int ReadsPerSecond { get; init; } = 50_000;
 
     public long ReadBytesPerSecond { get; init; } = 100L << 20;
+
+    public TimeSpan ScanTimePerSecond { get; init; } = TimeSpan.FromMilliseconds(750);
 }

@@ -95,7 +95,8 @@ internal sealed partial class PeerShell
             return;
         var load = _loadSplitter.LastSecond;
         Split([key], SplitReason.Load, string.Create(
-            CultureInfo.InvariantCulture, $"it got {load.ReadRequests} reads and sent {load.ReadBytes / 1048576.0:0.#} MiB in the last second"));
+            CultureInfo.InvariantCulture,
+            $"in the last second it got {load.ReadRequests} reads, sent {load.ReadBytes / 1048576.0:0.#} MiB and scanned for {load.ScanTime.TotalMilliseconds:0} ms"));
     }
 
     private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)

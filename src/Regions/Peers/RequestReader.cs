@@ -27,13 +27,16 @@ internal static class RequestReader
     /// <summary>Answers a read. If the snapshot throws an exception, the read stays unanswered.</summary>
     public static void Answer(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock)
     {
-        if (task.Request.Deadline <= clock.Now)
+        var began = clock.Now;
+        if (task.Request.Deadline <= began)
         {
             task.Request.Fail(RegionErrors.DeadlineExceeded());
             return;
         }
 
         task.Request.Execute(snapshot, task.Region, clock);
+        if (task.Request.IsScan)
+            task.Request.Load?.AddScanTime(clock.Now - began);
         if (task.Request.Sent is { Bytes: > 0 } sent)
             task.Request.Load?.AddRead(sent.Bytes, sent.Rows);
     }

@@ -53,9 +53,7 @@ internal sealed class LoadSplitter(SplitSettings settings)
         var load = totals - _before;
         (_before, _began, LastSecond) = (totals, now, load);
         // After a pause nothing is known about the single seconds.
-        var isHigh = time < 2 * _second
-            && (load.ReadRequests > settings.ReadsPerSecond * time.TotalSeconds || load.ReadBytes > settings.ReadBytesPerSecond * time.TotalSeconds);
-        if (!isHigh)
+        if (time >= 2 * _second || !IsHigh(load, time.TotalSeconds))
         {
             Clear();
             return null;
@@ -71,6 +69,10 @@ internal sealed class LoadSplitter(SplitSettings settings)
         Clear();
         return key;
     }
+
+    private bool IsHigh(LoadTotals load, double seconds) =>
+        load.ReadRequests > settings.ReadsPerSecond * seconds || load.ReadBytes > settings.ReadBytesPerSecond * seconds
+        || load.ScanTime > settings.ScanTimePerSecond * seconds;
 
     private void Clear()
     {

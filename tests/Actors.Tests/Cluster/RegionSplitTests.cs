@@ -1,6 +1,5 @@
 using System.Text;
 using Akka.Actor;
-using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -63,22 +62,45 @@ public sealed class RegionSplitTests
         await Eventually.TrueAsync(() => Sizes(node) is { Count: >= 4 } sizes && sizes.Max() < SplitSize, "the region is split into parts");
     }
 
+    /// <summary>Only <c>hot-read</c> runs, so it is the load that moves a leader, not the number of leaders.</summary>
     [Fact]
-    public async Task Region_with_many_reads_is_split_where_they_are()
+    public async Task Zipfian_hot_spot_is_split_where_the_reads_are_and_spread_over_the_stores()
     {
-        await using var cluster = await TestCluster.StartAsync(1, "tikv.region.split-qps = 50");
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.region.split-qps = 50, tikv.pd.schedulers = [hot-read]");
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
-        using var isSplit = new CancellationTokenSource();
+        var keys = Enumerable.Range(0, 1000).Select(i => Encoding.ASCII.GetBytes($"{i:000}")).ToList();
+        // Large values make the load count as high for PD even on a busy machine.
+        await tikv.Raw.BatchPutAsync([.. keys.Select(key => new Client.RawKeyValue(key, new byte[4_000]))]);
+        using var isSpread = new CancellationTokenSource();
         var readers = Enumerable.Range(0, 4).Select(async _ =>
         {
-            while (!isSplit.IsCancellationRequested)
-                await tikv.Raw.GetAsync(Encoding.ASCII.GetBytes($"{Random.Shared.Next(1000):000}"));
+            while (!isSpread.IsCancellationRequested)
+                await tikv.Raw.GetAsync(keys[(int)Math.Pow(keys.Count, Random.Shared.NextDouble()) - 1]);
         }).ToList();
-        await Eventually.TrueAsync(() => Sizes(cluster.Node(1)).Count > 1, "the region is split");
-        await isSplit.CancelAsync();
+        var regions = await Eventually.NotNullAsync(
+            async () => await cluster.Client.RegionsAsync() is { Count: > 1 } parts ? parts : null, "the region is split");
+        // Half of the reads are for the first 31 keys.
+        Assert.Contains(regions, r => KeyRanges.Compare(r.Region_.StartKey, TestClient.RegionKey("010")) > 0
+            && KeyRanges.Compare(r.Region_.StartKey, TestClient.RegionKey("100")) < 0);
+        await Eventually.TrueAsync(() => cluster.Running.Count(n => n.Tikv.Counters.Leaders > 0) > 1, "another store leads a part");
+        await isSpread.CancelAsync();
         await Task.WhenAll(readers);
-        var boundary = (await cluster.Client.RegionsAsync()).Select(r => r.Region_.StartKey).Single(k => !k.IsEmpty);
-        Assert.InRange(boundary, TestClient.RegionKey("250"), TestClient.RegionKey("750"), Comparer<ByteString>.Create(KeyRanges.Compare));
+    }
+
+    [Fact]
+    public async Task Region_whose_scans_take_long_is_split()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, "tikv.region.split-scan-time = 1ms");
+        await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
+        var keys = Enumerable.Range(0, 1000).Select(i => Encoding.ASCII.GetBytes($"{i:000}")).ToList();
+        await tikv.Raw.BatchPutAsync([.. keys.Select(key => new Client.RawKeyValue(key, key))]);
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await tikv.Raw.ScanAsync(keys[Random.Shared.Next(keys.Count)], default).ToListAsync();
+                return Sizes(cluster.Node(1)).Count > 1;
+            },
+            "the region is split");
     }
 
     [Fact]

@@ -67,11 +67,18 @@ public class LoadSplitterTests
         Assert.NotNull(Run(20, 100, _ => _random.Next(Keys), bytes: 20_000));
     }
 
+    [Fact]
+    public void Few_scans_that_take_long_are_high_load()
+    {
+        Assert.Null(Run(20, 100, _ => _random.Next(Keys), scanMillis: 5));
+        Assert.NotNull(Run(20, 100, _ => _random.Next(Keys), scanMillis: 10));
+    }
+
     private static double NumberOf(ByteString? key) => double.Parse(Assert.IsType<ByteString>(key).ToStringUtf8());
 
     /// <summary>Sends requests until the splitter returns a key.</summary>
     /// <param name="next">Returns the key of a request. Its argument is the number of earlier requests.</param>
-    private ByteString? Run(int seconds, int perSecond, Func<long, int> next, int bytes = 0)
+    private ByteString? Run(int seconds, int perSecond, Func<long, int> next, int bytes = 0, int scanMillis = 0)
     {
         for (var i = 0; i < seconds * 10; i++)
         {
@@ -80,7 +87,12 @@ public class LoadSplitterTests
                 var key = next(_totals.ReadRequests);
                 if (_splitter.IsSampling)
                     _splitter.Sample(ByteString.CopyFromUtf8($"{key:000000}"), _random);
-                _totals = _totals with { ReadRequests = _totals.ReadRequests + 1, ReadBytes = _totals.ReadBytes + bytes };
+                _totals = _totals with
+                {
+                    ReadRequests = _totals.ReadRequests + 1,
+                    ReadBytes = _totals.ReadBytes + bytes,
+                    ScanTime = _totals.ScanTime + TimeSpan.FromMilliseconds(scanMillis),
+                };
             }
 
             _now += TimeSpan.FromMilliseconds(100);
