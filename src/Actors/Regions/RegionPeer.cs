@@ -59,8 +59,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     public override string PersistenceId { get; }
 
-    public static Props Props(StoreServices services, PeerStart start) =>
-        Akka.Actor.Props.Create(() => new RegionPeer(services, start)).WithDispatcher("tikv.dispatchers.region");
+    public static Props Props(StoreServices services, PeerStart start) => Akka.Actor.Props.Create(() => new RegionPeer(services, start));
 
     protected override void OnRecover(object message)
     {
@@ -244,7 +243,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
     {
         reads = _services.QuickReads.Answer(reads);
-        decisions = DecideQuickly(decisions);
+        decisions = _services.QuickReads.Decide(decisions, out var decided);
+        // The result comes back as a message, as a reader's does.
+        if (decided is not null)
+            Self.Tell(decided);
         if (reads.Count + decisions.Count == 0)
             return;
         _services.Queues.Reading.Enter(reads.Count + decisions.Count);
@@ -285,47 +287,6 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         {
             if (task.Request.IsScan)
                 _services.Readers.ForScan().Tell(new Reader.Decide(snapshot, [task], Self));
-        }
-    }
-
-    /// <summary>
-    /// Decides requests on this thread if their keys are in memory. That costs less than waking a reader, and the writes are proposed sooner and more
-    /// of them share an entry. The result comes back as a message, as a reader's does.
-    /// </summary>
-    /// <returns>The requests that a reader has to decide.</returns>
-    private IReadOnlyList<DecisionTask> DecideQuickly(IReadOnlyList<DecisionTask> decisions)
-    {
-        if (!decisions.Any(task => task.Request.IsQuick))
-            return decisions;
-        var left = new List<DecisionTask>();
-        var decided = new List<(LatchedRequest, Exception?)>(decisions.Count);
-        using (var snapshot = _services.Engines.Data.NewSnapshot(onlyMemory: true))
-        {
-            foreach (var task in decisions)
-            {
-                if (task.Request.IsQuick && TryDecide(task, snapshot))
-                    decided.Add((task.Request, null));
-                else
-                    left.Add(task);
-            }
-        }
-
-        if (decided.Count > 0)
-            Self.Tell(new PeerMessage.Decided(decided));
-        return left;
-    }
-
-    private bool TryDecide(DecisionTask task, DataSnapshot snapshot)
-    {
-        try
-        {
-            task.Request.Decide(snapshot, task.Region, _services.Clock);
-            return true;
-        }
-        catch (Exception)
-        {
-            // Usually a key was not in memory. A reader tries again and reports real errors.
-            return false;
         }
     }
 

@@ -104,13 +104,18 @@ internal sealed record StoreServices
     /// <summary>The host:port of the other stores, by store id.</summary>
     public ConcurrentDictionary<ulong, string> Addresses { get; } = new();
 
+    public NetworkScore Network { get; } = new();
+
+    /// <summary>How slow the store's disk or its network is, whichever is worse: from 1 (good) to 100.</summary>
+    public int SlowScore => Math.Max(Engines.Journal.SlowScore, Network.At(Clock.Now));
+
     /// <summary>The store's health, in the form that TiKV's clients expect.</summary>
     public HealthFeedback Health => new()
     {
         // Clients ignore feedback whose number is not above the last one. PD's time is used because this machine's clock may be set back.
         StoreId = StoreId,
         FeedbackSeqNo = (ulong)(PdTime.Milliseconds ?? 1),
-        SlowScore = Engines.Journal.SlowScore,
+        SlowScore = SlowScore,
     };
 
     /// <summary>Sends a message to a peer on another store. Drops it if there is no link yet.</summary>

@@ -47,6 +47,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private readonly string _actorName;
 
+    private IActorRef _tickBarrier = null!;
+
+    /// <summary>True until the peers have got their turn after the last tick.</summary>
+    private bool _isTickUnderWay;
+
     /// <param name="actorName">The name of this actor below <c>/user/tikv</c>, here and on the nodes that it talks to.</param>
     protected PeerSupervisor(TikvSettings settings, NodeState node, string actorName)
     {
@@ -56,15 +61,20 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         // Peers of a region, and members of the meta group, send several messages within an election timeout.
         _senders = new KnownSenders(2 * settings.Peer.Raft.ElectionTimeout);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
-            settings.Snapshot.MaxReceiving, StartReceiver, Context.Stop, (peer, failed) => peer.Tell(failed, Self));
+            settings.Snapshot.MaxReceiving, settings.Snapshot.ChunkTimeout, StartReceiver, Context.Stop, (peer, failed) => peer.Tell(failed, Self));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
     protected override SupervisorStrategy SupervisorStrategy() => new OneForOneStrategy(_ => Directive.Stop);
 
-    protected override void PreStart() =>
+    protected override void PreStart()
+    {
         _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
+        _tickBarrier = Context.ActorOf(TickBarrier.Props().WithDispatcher(PeerDispatcher), "tick-barrier");
+    }
+
+    protected virtual string PeerDispatcher => "tikv.dispatchers.region";
 
     protected virtual PeerConfig PeerConfig => _settings.Peer;
 
@@ -161,6 +171,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             case TickTimer:
                 Tick();
                 return true;
+            case TickBarrier.Passed:
+                _isTickUnderWay = false;
+                return true;
             case StoreMessage.PeerSlept slept:
                 // A message that a peer sent before it stopped may arrive after its successor has started.
                 if (Sender.Equals(_peers.Find(slept.Hibernation.RegionId)))
@@ -224,14 +237,17 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         }
     }
 
+    /// <summary>Leaves a tick out while the peers are behind. It would only add heartbeats and elections to the work that they can't keep up with.</summary>
     private void Tick()
     {
         var now = _services.Clock.Now;
-        if (!_services.Ticks.Advance(now))
+        _hibernated.Tick(now);
+        if (_isTickUnderWay || !_services.Ticks.Advance(now))
             return;
         foreach (var peer in _services.Router.PeersToTick)
             peer.Tell(PeerMessage.Tick.Instance);
-        _hibernated.Tick(now);
+        _isTickUnderWay = true;
+        _tickBarrier.Tell(TickBarrier.Passed.Instance);
     }
 
     private void CountHibernated() => _services.Counters.Hibernated = _hibernated.Count;
@@ -310,7 +326,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private void OnTerminated(IActorRef actor)
     {
-        if (_pulls.ReceiverStopped(actor))
+        if (_pulls.ReceiverStopped(actor, _services.Clock.Now))
             return;
         _pulls.PeerStopped(actor);
         _hibernated.Woke(actor);
@@ -322,7 +338,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         var fromStore = announcement.FromPeer.StoreId;
         if (_services.Addresses.ContainsKey(fromStore))
-            _pulls.Pull(peer, announcement);
+            _pulls.Pull(peer, announcement, _services.Clock.Now);
         else
             peer.Tell(new PeerMessage.SnapshotPullFailed(announcement, $"the address of store {fromStore} is not known"));
     }
@@ -341,7 +357,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     IActorRef IStoreHost<IActorRef>.Start(PeerStart start)
     {
-        var actor = Context.Watch(Context.ActorOf(RegionPeer.Props(_services, start), $"region-{start.RegionId}-{start.Self.Id}"));
+        var props = RegionPeer.Props(_services, start).WithDispatcher(PeerDispatcher);
+        var actor = Context.Watch(Context.ActorOf(props, $"region-{start.RegionId}-{start.Self.Id}"));
         if (IsHandingOver)
             HandOverFrom(actor, start.RegionId);
         return actor;

@@ -162,7 +162,7 @@ internal sealed partial class Store
             BytesRead = (ulong)since.ReadBytes,
             KeysRead = (ulong)since.ReadRows,
             Interval = new TimeInterval { StartTimestamp = _loadReportedAt, EndTimestamp = now },
-            SlowScore = (ulong)engines.Journal.SlowScore,
+            SlowScore = (ulong)_services.SlowScore,
         };
         (_reportedLoad, _loadReportedAt) = (load, now);
         return stats;

@@ -92,6 +92,7 @@ internal sealed partial class Store : PeerSupervisor
         StartTicks();
         BeginRegistration();
         BeginRounds();
+        BeginProbes();
     }
 
     private void Serving(object message)
@@ -108,7 +109,7 @@ internal sealed partial class Store : PeerSupervisor
                 _lockCleaner.Forward(message);
                 break;
             default:
-                if (!OnPeerMessage(message) && !OnRound(message) && !OnPlacement(message))
+                if (!OnPeerMessage(message) && !OnRound(message) && !OnProbe(message) && !OnPlacement(message))
                     Unhandled(message);
                 break;
         }

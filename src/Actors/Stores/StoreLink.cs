@@ -30,6 +30,9 @@ internal sealed class StoreLink : UntypedActor
         public static readonly WantsSafeTs Instance = new();
     }
 
+    /// <summary>Asks the other store for an answer at once. This store then gets an <see cref="ActorIdentity"/> with the ticks of the time as its id.</summary>
+    public sealed record Probe(TimeSpan SentAt);
+
     private sealed class Flush
     {
         public static readonly Flush Instance = new();
@@ -69,6 +72,9 @@ internal sealed class StoreLink : UntypedActor
                 // Waiting messages are a sign of life as well.
                 if (_waiting.Count == 0)
                     _store?.Tell(new StoreRaftBatch { Header = _header });
+                break;
+            case Probe probe:
+                _store?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
                 break;
             case WantsSafeTs:
                 _store?.Tell(new StoreRaftBatch { Header = _header, WantsSafeTs = true });

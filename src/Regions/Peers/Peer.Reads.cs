@@ -194,6 +194,8 @@ internal sealed partial class Peer
     /// <summary>Fails reads that have passed their deadline while they waited for a read index.</summary>
     private void FailExpired(TimeSpan now)
     {
+        if (_readsWithoutIndex.Count + _questions.Count == 0)
+            return;
         foreach (var reads in _readsWithoutIndex.Values.Concat(_questions.Values))
         {
             for (var i = reads.Count - 1; i >= 0; i--)

@@ -4,8 +4,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Answers gets on their peer's thread if their keys are in memory, which costs less than waking a reader. The peers of a store share one instance.
-/// Thread-safe.
+/// Answers gets and decides writes on their peer's thread if their keys are in memory, which costs less than waking a reader. The peers of a store
+/// share one instance. Thread-safe.
 /// </summary>
 /// <param name="memorySnapshot">Takes a snapshot of the data engine that throws an exception instead of reading from the disk.</param>
 internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
@@ -35,6 +35,44 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         }
 
         return left;
+    }
+
+    /// <summary>Decides writes that depend on what they read. They are proposed sooner than through a reader, so more of them share an entry.</summary>
+    /// <param name="decided">The message for the peer; null if nothing was decided.</param>
+    /// <returns>The requests that are left for a reader.</returns>
+    public IReadOnlyList<DecisionTask> Decide(IReadOnlyList<DecisionTask> decisions, out PeerMessage.Decided? decided)
+    {
+        decided = null;
+        if (!decisions.Any(task => task.Request.IsQuick))
+            return decisions;
+        var left = new List<DecisionTask>();
+        var done = new List<(LatchedRequest, Exception?)>(decisions.Count);
+        using var snapshot = memorySnapshot();
+        foreach (var task in decisions)
+        {
+            if (task.Request.IsQuick && TryDecide(task, snapshot))
+                done.Add((task.Request, null));
+            else
+                left.Add(task);
+        }
+
+        if (done.Count > 0)
+            decided = new PeerMessage.Decided(done);
+        return left;
+    }
+
+    private bool TryDecide(DecisionTask task, IDataSnapshot snapshot)
+    {
+        try
+        {
+            task.Request.Decide(snapshot, task.Region, clock);
+            return true;
+        }
+        catch (Exception)
+        {
+            // Usually a key was not in memory. A reader tries again and reports real errors.
+            return false;
+        }
     }
 
     private bool HasMissed => Volatile.Read(ref _callsToSkip) > 0;

@@ -3,9 +3,9 @@ namespace TiKvActors.Storage.Journal;
 /// <summary>
 /// Measures how slow a disk's writes are, on TiKV's scale from 1 (good) to 100; clients avoid a store from 80 on. Each round of 10 seconds
 /// with slow writes multiplies the score by up to two. Each round without slow writes lowers it by a thirtieth of the scale, so even the
-/// worst score is back at 1 after five minutes. Has no clock and does no I/O.
+/// worst score is back at 1 after five minutes. Has no clock and does no I/O. Not thread-safe.
 /// </summary>
-internal sealed class SlowScore
+public sealed class SlowScore
 {
     public const int Best = 1;
     public const int Worst = 100;
@@ -23,6 +23,7 @@ internal sealed class SlowScore
     private int _writes;
     private int _slowWrites;
 
+    /// <summary>Counts a write, or another operation that should take far less than half a second.</summary>
     /// <param name="now">Time since a fixed start; must never decrease.</param>
     public void Record(TimeSpan took, TimeSpan now)
     {

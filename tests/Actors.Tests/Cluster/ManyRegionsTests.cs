@@ -1,16 +1,19 @@
 using System.Diagnostics;
 using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using Xunit.Abstractions;
+using TsoRequest = TiKvActors.Protocol.Pdpb.TsoRequest;
+using TsoResponse = TiKvActors.Protocol.Pdpb.TsoResponse;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>Measures the start of a store with many regions, which must not delay requests to other regions.</summary>
+/// <summary>Stores with many regions, whose work must not keep other regions and PD from serving.</summary>
 public sealed class ManyRegionsTests(ITestOutputHelper output)
 {
     private const int IdleRegions = 10_000;
@@ -88,6 +91,35 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
+    /// <summary>An actor that occupies the peers' only thread stands for thousands of busy peers.</summary>
+    [Fact]
+    public async Task Store_leaves_ticks_out_while_its_peers_are_behind_and_PD_keeps_serving()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            1, $"tikv.dispatchers.region {{ executor = \"{typeof(DedicatedThreads).AssemblyQualifiedName}\", threads = 1 }}");
+        var node = cluster.Node(1);
+        var ticks = node.Tikv.Node!.Services!.Ticks;
+        var (isOccupied, isFree) = (new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), new TaskCompletionSource());
+        node.System.ActorOf(Props.Create(() => new Occupier(isOccupied, isFree.Task)).WithDispatcher("tikv.dispatchers.region"));
+        try
+        {
+            await isOccupied.Task;
+            var (before, began) = (ticks.Count, await PdTimeAsync());
+            // PD has to renew its lease in the meta group to serve for this long.
+            await Eventually.TrueAsync(async () => await PdTimeAsync() > began + 4_000, "PD issues timestamps for four seconds");
+            Assert.InRange(ticks.Count - before, 0, 1);
+        }
+        finally
+        {
+            isFree.SetResult();
+        }
+
+        var after = ticks.Count;
+        await Eventually.TrueAsync(() => ticks.Count > after + 2, "the ticks go on");
+
+        async Task<long> PdTimeAsync() => (await cluster.Client.AskPdAsync<TsoResponse>(new TsoRequest { Count = 1 })).Timestamp.Physical;
+    }
+
     /// <summary>
     /// Returns whether the loaded region accepts a write. The request is sent from within the node, so that the time in which a client reconnects doesn't
     /// count.
@@ -144,6 +176,15 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         var split = new Split(leader.Status, all);
         leader.Node.Tikv.Node!.Services!.Router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([split]));
         Assert.Null(await split.Done.WaitAsync(TimeSpan.FromSeconds(60)));
+    }
+
+    private sealed class Occupier(TaskCompletionSource isOccupied, Task isFree) : ReceiveActor
+    {
+        protected override void PreStart()
+        {
+            isOccupied.SetResult();
+            isFree.Wait();
+        }
     }
 
     private sealed class Split(PeerStatus from, IReadOnlyList<ByteString> keys) : SplitRequest(
