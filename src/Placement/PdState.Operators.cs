@@ -102,6 +102,7 @@ internal sealed partial class PdState
             ? $"region {id} has no peer on store {request.FromStoreId}, or one that is only a learner"
             : info.Region.Peers.Any(p => p.StoreId == request.ToStoreId) ? $"region {id} already has a peer on store {request.ToStoreId}"
             : !view.IsUp(request.ToStoreId) ? $"store {request.ToStoreId} is not up"
+            : view.WhyNoSpace(info.Region, [request.ToStoreId]) is { Length: > 0 } full ? full
             : view.WhyForbidden(request.ToStoreId, view.RulesOf(info.Region).Voters) is { Length: > 0 } forbidden ? forbidden
             : null;
     }
@@ -116,6 +117,8 @@ internal sealed partial class PdState
             return $"{names}, which doesn't exist";
         if (WhyApart(info.Region, other.Region) is { } apart)
             return $"{names}: {apart}";
+        if (view.WhyNoSpace(info.Region, other.Region) is { Length: > 0 } full)
+            return $"{names}: {full}";
         return view.WhyNotMovable(other) is { Length: > 0 } why ? $"{names} while that region is not ready: {why}" : null;
     }
 

@@ -90,7 +90,7 @@ internal sealed partial class PdState
             return RegionStep.None;
         var view = View(now, _expected);
         var repair = new ReplicaChecker(view).Check(info);
-        if (running is not null && WhyEnded(running, repair, region, now) is var (status, why))
+        if (running is not null && WhyEnded(running, repair, region, view) is var (status, why))
         {
             _operators.End(region.Id, status, why, now);
             running = null;
@@ -136,9 +136,9 @@ internal sealed partial class PdState
     }
 
     /// <summary>Returns whether a running operator has to end before its region's next step, and why.</summary>
-    private (OperatorStatus Status, string Why)? WhyEnded(RegionOperator running, RegionGoal? repair, Protocol.Metapb.Region region, TimeSpan now)
+    private (OperatorStatus Status, string Why)? WhyEnded(RegionOperator running, RegionGoal? repair, Protocol.Metapb.Region region, ClusterView view)
     {
-        var goal = running.Goal;
+        var (goal, now) = (running.Goal, view.Now);
         // What is left to do may have a goal that doesn't change with each step. It gets an operator and a deadline of its own.
         if (goal.IsRepair)
             return repair is not { IsRepair: true } ? (OperatorStatus.Success, "") : null;
@@ -151,6 +151,8 @@ internal sealed partial class PdState
                 return (OperatorStatus.Cancel, $"region {goal.MergeInto} has fewer replicas");
             if (WhyApart(region, target.Region) is { } why)
                 return (OperatorStatus.Cancel, why);
+            if (view.WhyNoSpace(region, target.Region) is { Length: > 0 } noSpace)
+                return (OperatorStatus.Cancel, noSpace);
             // A merge raises the version when it begins, and again when it is rolled back. Trying again at once would interrupt the service again.
             if (running.MergedFrom != 0 && region.RegionEpoch.Version > running.MergedFrom + 1)
             {
@@ -163,6 +165,9 @@ internal sealed partial class PdState
         var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
         if (movesPeers && repair is { IsUrgent: true, Waits: "" })
             return (OperatorStatus.Replace, $"{repair.Kind} comes first");
+        // The disk may have filled up since the operator began.
+        if (view.WhyNoSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
+            return (OperatorStatus.Cancel, full);
         var silent = goal.Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner)).Append(goal.Leader)
             .FirstOrDefault(id => id != 0 && !_stores.IsUp(id, now));
         return silent != 0 ? (OperatorStatus.Cancel, $"store {silent} is not up") : null;

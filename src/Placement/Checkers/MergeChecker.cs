@@ -69,6 +69,7 @@ internal sealed class MergeChecker(ClusterView view, SplitSettings split, Func<B
         : SizeOf(info) + SizeOf(target) > MaxPart * split.Bytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * split.Rows
             ? $"with region {target.Region.Id} it would soon be split again"
         : WhyNotReady(target) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
+        : view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full ? full
         : new ReplicaChecker(view).Check(target) is { } repair ? $"region {target.Region.Id} is not ready: {repair.Reason}"
         : "";
 }

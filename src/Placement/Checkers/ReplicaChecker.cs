@@ -87,7 +87,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is one.
         chosen.AddRange(wantedLearners.Where(id => view.IsUp(id) && view.Stores.Satisfies(id, rule) && !view.SharesIsolation(id, chosen))
             .Take(needed - chosen.Count));
-        var waits = chosen.Count > staying.Count ? "" : $"every store that is up {Allowed(rule)}already has a peer of the region: start another store";
+        var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, rule);
         var leaving = voters.Except(staying).ToList();
         // Voters that can't be replaced yet stay, at first those that are alive.
         chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsHeard(id, view.Now)).Take(needed - chosen.Count));
@@ -99,6 +99,12 @@ internal sealed class ReplicaChecker(ClusterView view)
             ? goal with { IsUrgent = true, Waits = waits }
             : goal with { IsRepair = false, Origin = voters, Waits = waits };
     }
+
+    /// <summary>Returns why no store can take a new peer of the region, and the way out.</summary>
+    private string WhyNoStore(Region region, PlacementRule? rule) =>
+        view.WhyNoSpace(region, view.UpStores.Where(id => view.Stores.Satisfies(id, rule))) is { Length: > 0 } full
+            ? full
+            : $"every store that is up {Allowed(rule)}already has a peer of the region: start another store";
 
     private static string Allowed(PlacementRule? rule) => rule is { Constraints.Count: > 0 } ? $"and that placement rule {rule.Id} allows " : "";
 
@@ -126,7 +132,7 @@ internal sealed class ReplicaChecker(ClusterView view)
                 return goal with { Stores = [.. others, other], Learners = [.. learners, id], Origin = staying, IsRepair = false };
         }
 
-        return goal with { Waits = $"every store that is up {Allowed(rule)}already has a peer of the region: start another store" };
+        return goal with { Waits = WhyNoStore(info.Region, rule) };
     }
 
     /// <summary>Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space left, is a last resort.</summary>

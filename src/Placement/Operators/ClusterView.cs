@@ -100,7 +100,7 @@ internal sealed class ClusterView(
     public string WhyNoPeers(ulong storeId) =>
         !IsUp(storeId) ? "it is not up"
         : stores.PolicyOf(storeId).RegionWeight <= 0 ? "its region weight is 0"
-        : FreeRatio(storeId) < 1 - config.LowSpaceRatio ? $"only {FreeRatio(storeId):P0} of its disk is available"
+        : IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio ? $"only {FreeRatio(storeId):P0} of its disk is available"
         : "";
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
@@ -113,6 +113,15 @@ internal sealed class ClusterView(
     private double LimitOf(ulong storeId) => stores.PolicyOf(storeId).Limit ?? config.StoreLimit;
 
     public bool IsFull(ulong storeId) => FreeRatio(storeId) < FullRatio;
+
+    /// <summary>Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if none does.</summary>
+    public string WhyNoSpace(Region region, IEnumerable<ulong> storeIds) =>
+        storeIds.FirstOrDefault(id => IsFull(id) && region.Peers.All(p => p.StoreId != id)) is not 0 and var full
+            ? $"the disk of store {full} is full, so it takes no new replicas: free some space there, or use another store"
+            : "";
+
+    /// <summary>Returns why a full disk keeps the region from moving to the stores of the target for a merge; empty if none does.</summary>
+    public string WhyNoSpace(Region region, Region target) => WhyNoSpace(region, target.Peers.Select(p => p.StoreId));
 
     /// <summary>Returns the available part of the store's capacity; 1 if it is unknown.</summary>
     public double FreeRatio(ulong storeId) =>
