@@ -121,22 +121,51 @@ public sealed class KeyspacesTests
         foreach (var (id, start, end) in new[] { (3ul, "r000000", "r000001"), (5ul, "r000001", "r0000017a"), (7ul, "r0000017a", "r000002") })
         {
             Create($"k{id}");
-            var region = new Region
-            {
-                Id = id,
-                StartKey = Bound(start),
-                EndKey = Bound(end),
-                RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
-                Peers = { new Peer { Id = id + 1, StoreId = 1 } },
-            };
-            Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0], Term = 6, ApproximateSize = 1 });
-            _pd.ObserveLeaders();
+            Report(id, start, end);
         }
 
         var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 }).Findings.Single(f => f.Kind == "merge-region");
         Assert.Equal("the region merges into region 7, if no other regions come first", finding.Conclusion);
         finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 3 }).Findings.Single(f => f.Kind == "merge-region");
         Assert.Contains("the keys of region 5 belong to another keyspace", finding.Conclusion);
+    }
+
+    [Fact]
+    public void Regions_of_raw_and_transactional_keys_do_not_merge()
+    {
+        ReportRegionsBetweenKeyKinds(size: 1);
+        var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 }).Findings.Single(f => f.Kind == "merge-region");
+        Assert.Contains("To the left: the keys of region 3 belong to another keyspace, are of another kind", finding.Conclusion);
+        Assert.Contains("To the right: the keys of region 7 belong to another keyspace, are of another kind", finding.Conclusion);
+        foreach (var (source, target) in new[] { (3ul, 5ul), (5ul, 3ul), (5ul, 7ul), (7ul, 5ul) })
+            Assert.Contains("of different kinds", Refusal(source, target));
+        Assert.Null(Refusal(7, 9));
+
+        string? Refusal(ulong source, ulong target) =>
+            Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = source, MergeIntoRegionId = target }).Header.Error?.Message;
+    }
+
+    /// <summary>Region 3 has raw keys, and regions 7 and 9 have transactional keys. Region 5 is the gap between the two kinds.</summary>
+    private void ReportRegionsBetweenKeyKinds(ulong size)
+    {
+        Report(3, "r000000", "r000001", size);
+        Report(5, "r000001", "x000000", size);
+        Report(7, "x000000", "x0000007a", size);
+        Report(9, "x0000007a", "x000001", size);
+    }
+
+    private void Report(ulong id, string start, string end, ulong size = 1)
+    {
+        var region = new Region
+        {
+            Id = id,
+            StartKey = Bound(start),
+            EndKey = Bound(end),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
+            Peers = { new Peer { Id = id + 1, StoreId = 1 } },
+        };
+        Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0], Term = 6, ApproximateSize = size });
+        _pd.ObserveLeaders();
     }
 
     private string[] SplitKeys(Region region)
