@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Protocol.Keys;
@@ -12,17 +11,14 @@ internal sealed partial class PdState
     /// <summary>When PD last gave ids for a split of the region, or for the split that created it, or when its merge was rolled back. Not durable.</summary>
     private readonly Dictionary<ulong, TimeSpan> _splitAt = [];
 
-    private MergeChecker Merger(ClusterView view) => new(view, config.Split, IsBorder, _splitAt);
-
-    /// <summary>Returns whether PD splits regions at this region key.</summary>
-    private bool IsBorder(ByteString key) => (SplitsKeyspaces && _keyspaces.IsBound(key)) || _placement.IsBound(key);
+    private MergeChecker Merger(ClusterView view) => new(view, config.Split, _splitAt);
 
     /// <summary>Returns why the two regions can't become one; null if they can.</summary>
-    private string? WhyApart(Region source, Region target)
+    private static string? WhyApart(Region source, Region target, ClusterView view)
     {
         var (left, right) = KeyRanges.Compare(source.StartKey, target.StartKey) < 0 ? (source, target) : (target, source);
         return left.EndKey.IsEmpty || !left.EndKey.Equals(right.StartKey) ? "they are not adjacent"
-            : IsBorder(left.EndKey) ? "their keys belong to different keyspaces, are of different kinds, or have different placement rules"
+            : view.IsBorder(left.EndKey) ? "their keys belong to different keyspaces, are of different kinds, or have different placement rules"
             : null;
     }
 

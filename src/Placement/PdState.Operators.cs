@@ -115,7 +115,7 @@ internal sealed partial class PdState
         var names = $"region {info.Region.Id} cannot merge into region {request.MergeIntoRegionId}";
         if (Regions.Find(request.MergeIntoRegionId) is not { } other)
             return $"{names}, which doesn't exist";
-        if (WhyApart(info.Region, other.Region) is { } apart)
+        if (WhyApart(info.Region, other.Region, view) is { } apart)
             return $"{names}: {apart}";
         if (view.WhyNoSpace(info.Region, other.Region) is { Length: > 0 } full)
             return $"{names}: {full}";

@@ -66,7 +66,7 @@ internal sealed partial class PdState
     private ExpectedChanges? _expected;
 
     private ClusterView View(TimeSpan now, ExpectedChanges? expected = null) =>
-        new(_stores, Regions, _operators, _limits, Scheduling, _placement, _rules, _wellPlaced, now, expected);
+        new(_stores, Regions, _operators, _limits, Scheduling, _placement, SplitsKeyspaces ? _keyspaces : null, _rules, _wellPlaced, now, expected);
 
     // ---- Every region's next step
 
@@ -149,7 +149,7 @@ internal sealed partial class PdState
             // Otherwise the region would give up a replica to be on the same stores.
             if (RegionTable.VotersOf(target.Region) < RegionTable.VotersOf(region))
                 return (OperatorStatus.Cancel, $"region {goal.MergeInto} has fewer replicas");
-            if (WhyApart(region, target.Region) is { } why)
+            if (WhyApart(region, target.Region, view) is { } why)
                 return (OperatorStatus.Cancel, why);
             if (view.WhyNoSpace(region, target.Region) is { Length: > 0 } noSpace)
                 return (OperatorStatus.Cancel, noSpace);

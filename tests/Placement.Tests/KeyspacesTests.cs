@@ -145,6 +145,16 @@ public sealed class KeyspacesTests
             Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = source, MergeIntoRegionId = target }).Header.Error?.Message;
     }
 
+    [Fact]
+    public void Random_merge_does_not_cross_the_border_between_raw_and_transactional_keys()
+    {
+        ReportRegionsBetweenKeyKinds(size: 90 << 20);
+        Ask<ChangeSchedulerResponse>(new ChangeSchedulerRequest { Scheduler = new Scheduler { Name = "random-merge" }, Change = SchedulerChange.Add });
+        Persist(_pd.Schedule(default, Wall, new Random(1)));
+        var merge = Assert.Single(Ask<ListOperatorsResponse>(new ListOperatorsRequest { WithEnded = true }).Operators);
+        Assert.Equal([7ul, 9ul], new[] { merge.RegionId, merge.MergeIntoRegionId }.Order());
+    }
+
     /// <summary>Region 3 has raw keys, and regions 7 and 9 have transactional keys. Region 5 is the gap between the two kinds.</summary>
     private void ReportRegionsBetweenKeyKinds(ulong size)
     {

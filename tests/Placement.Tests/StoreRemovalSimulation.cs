@@ -69,7 +69,8 @@ internal sealed class StoreRemovalSimulation
     private PdConfig Config => new(_firstReplicas, APIVersion.V2, 10)
     {
         Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 2 },
-        Schedulers = _isCalm ? ["balance-leader", "balance-region"] : SchedulerTable.Initial,
+        // The regions of this model cannot merge.
+        Schedulers = _isCalm ? ["balance-leader", "balance-region"] : [.. SchedulerTable.Initial.Except([RandomMerge.Name])],
     };
 
     private TimeSpan Now => TimeSpan.FromSeconds(1000 + _second);

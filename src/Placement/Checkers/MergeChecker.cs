@@ -11,9 +11,8 @@ namespace TiKvActors.Placement.Checkers;
 /// must not be split again soon.
 /// </summary>
 /// <param name="split">When stores split a region.</param>
-/// <param name="isBorder">Returns whether PD splits regions at this region key.</param>
 /// <param name="splitAt">When the regions were split, if that is known.</param>
-internal sealed class MergeChecker(ClusterView view, SplitSettings split, Func<ByteString, bool> isBorder, IReadOnlyDictionary<ulong, TimeSpan> splitAt)
+internal sealed class MergeChecker(ClusterView view, SplitSettings split, IReadOnlyDictionary<ulong, TimeSpan> splitAt)
 {
     public const string Name = "merge-region";
 
@@ -65,7 +64,7 @@ internal sealed class MergeChecker(ClusterView view, SplitSettings split, Func<B
     /// <param name="seam">The region key at which the two regions meet.</param>
     private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString seam) =>
         target is null ? "there is no region"
-        : isBorder(seam) ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
+        : view.IsBorder(seam) ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
         : SizeOf(info) + SizeOf(target) > MaxPart * split.Bytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * split.Rows
             ? $"with region {target.Region.Id} it would soon be split again"
         : WhyNotReady(target) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"

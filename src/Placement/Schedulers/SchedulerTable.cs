@@ -40,7 +40,8 @@ internal sealed class SchedulerTable
     public static IReadOnlyList<string> Names { get; } =
     [
         EvictLeader.Name, EvictSlowStore, GrantLeader.Name, HotRegions.Reads, HotRegions.Writes, BalanceLeader.Name, BalanceRegion.Name, ScatterRange.Name,
-        ShuffleLeader.Name, ShuffleRegion.Name,
+        // A merge needs two regions without an operator, and the shuffles would leave it none.
+        RandomMerge.Name, ShuffleLeader.Name, ShuffleRegion.Name,
     ];
 
     /// <summary>The names of the schedulers that need no arguments. The configuration file can name them.</summary>
@@ -96,6 +97,7 @@ internal sealed class SchedulerTable
         EvictSlowStore => new EvictLeader(EvictSlowStore, view => view.Rules.SlowStore),
         GrantLeader.Name => new GrantLeader(description.StoreId),
         ScatterRange.Name => new ScatterRange(description.StartKey, description.EndKey),
+        RandomMerge.Name => new RandomMerge(),
         ShuffleLeader.Name => new ShuffleLeader(),
         ShuffleRegion.Name => new ShuffleRegion(),
         var name => throw new ArgumentException($"there is no scheduler {name}: use {string.Join(", ", Names)}"),

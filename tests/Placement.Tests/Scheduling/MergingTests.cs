@@ -163,6 +163,37 @@ public sealed class MergingTests
     }
 
     [Fact]
+    public void Random_merge_ignores_size_load_and_the_interval()
+    {
+        var cluster = new SimulatedCluster(
+            $"""
+            {ThreeStores}
+            store 4
+            region 1 2 3 size=90 times=5
+            region 2 3 4 size=90 writes=5 times=5
+            """,
+            null, "random-merge");
+        cluster.Run(TimeSpan.FromMinutes(5));
+        Assert.Equal(3, Assert.Single(cluster.Regions.Split(", ")).Split(' ').Length);
+        Assert.Equal(Enumerable.Repeat(("random-merge", OperatorStatus.Success), 9), cluster.Operators.Select(o => (o.Kind, o.Status)));
+    }
+
+    [Fact]
+    public void Random_merge_waits_for_a_silent_replica()
+    {
+        var cluster = new SimulatedCluster($"{ThreeStores} region 1 2 3 times=2");
+        cluster.Kill(3);
+        cluster.Run(TimeSpan.FromMinutes(1));
+        cluster.Ask<ChangeSchedulerResponse>(
+            new ChangeSchedulerRequest { Header = cluster.Header, Scheduler = new Scheduler { Name = "random-merge" }, Change = SchedulerChange.Add });
+        cluster.Run(TimeSpan.FromMinutes(1));
+        Assert.Empty(cluster.Operators);
+        cluster.StartStore(3);
+        cluster.Run(TimeSpan.FromMinutes(1));
+        Assert.Single(cluster.RegionIds);
+    }
+
+    [Fact]
     public void Administrator_can_turn_merges_off()
     {
         var cluster = new SimulatedCluster($"{ThreeStores} region 1 2 3 times=2", _atOnce);
