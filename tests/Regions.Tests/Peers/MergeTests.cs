@@ -4,6 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Mvcc;
 using static TiKvActors.Tests.Shared.Requests;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -176,6 +177,21 @@ public sealed class MergeTests
             Assert.Null(observer.Outcome.Error);
             return observer.HighestReadTs;
         }
+    }
+
+    [Fact]
+    public void Locks_in_the_memory_of_the_source_pass_to_the_merged_region()
+    {
+        var locking = new TestPessimisticLock(Source.Context(), "b", "primary", isNew: true);
+        _cluster.Submit(Source, locking);
+        Assert.True(locking.Outcome is { IsSettled: true, Error: null });
+        Assert.All(_cluster.Stores.Values, s => Assert.False(s.Data.ContainsKey(Bytes("b"))));
+
+        Assert.Null(Merge().Outcome.Error);
+        _cluster.Tick(3);
+        Assert.True(Target.Peer.Region.StartKey.IsEmpty);
+        var expected = new LockRecord { Kind = LockKind.Pessimistic, Primary = Bytes("primary"), StartTs = 10 }.Encode();
+        Assert.All(_cluster.Stores.Values, s => Assert.Equal(expected, s.Data[Bytes("b")].ToByteArray()));
     }
 
     [Fact]
