@@ -175,6 +175,31 @@ public sealed class PeerLifeTests
         Assert.Equal(5ul, settled.RegionEpoch.ConfVer);
     }
 
+    [Fact]
+    public void New_leader_leaves_the_joint_configuration_that_the_old_leader_left_behind()
+    {
+        var cluster = new PeerCluster(4);
+        var old = cluster.Elect();
+        var others = old.Peer.Region.Peers.Where(p => p.Id != old.Peer.Self.Id).ToList();
+        var (joining, leaving) = (others[0], others[1]);
+        cluster.Submit(old, new TestChangePeers(old.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = joining }));
+        cluster.Submit(old, new TestChangePeers(
+            old.Context(),
+            new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = joining },
+            new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = leaving }));
+        cluster.CutOff(old.StoreId);
+        var rest = cluster.Replicas.Where(r => r != old).ToList();
+        Assert.Equal((PeerRole.IncomingVoter, PeerRole.DemotingVoter), RolesAt(old));
+        Assert.All(rest, r => Assert.Equal(old.Peer.AppliedIndex, r.Peer.LastIndex));
+
+        cluster.Elect();
+        cluster.Tick(3);
+        Assert.All(rest, r => Assert.Equal((PeerRole.Voter, PeerRole.Learner), RolesAt(r)));
+
+        (PeerRole, PeerRole) RolesAt(PeerCluster.Replica replica) =>
+            (replica.Peer.Region.Peers.Single(p => p.Id == joining.Id).Role, replica.Peer.Region.Peers.Single(p => p.Id == leaving.Id).Role);
+    }
+
     /// <summary>Raft would enter a joint configuration, but no peer's role would show it, so the region would never leave it.</summary>
     [Fact]
     public void Several_learners_cannot_be_added_in_one_change()
