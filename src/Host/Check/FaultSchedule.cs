@@ -65,6 +65,8 @@ public static class FaultSchedule
                 });
             case FaultKind.ClientKill:
                 return fault with { Length = Between(random, 0, 1_000), Other = 1 + random.Next(clients) };
+            case FaultKind.Shuffle:
+                return fault with { Length = Between(random, 2_000, 6_000) };
             default:
                 return fault;
         }

@@ -3,6 +3,8 @@ using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
+using OperatorStatus = TiKvActors.Protocol.Pdpb.OperatorStatus;
 
 namespace TiKvActors.Host.Check;
 
@@ -19,12 +21,19 @@ internal sealed class Nemesis(
     private const int MostAtOnce = 5;
     private static readonly TimeSpan _adminTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>How long other faults may keep PD away before the check gives up ending a shuffle.</summary>
+    private static readonly TimeSpan _pdPatience = TimeSpan.FromMinutes(2);
+
+    private static readonly string[] _shuffleSchedulers = ["random-merge", "shuffle-region", "shuffle-leader"];
+
     private readonly Lock _gate = new();
 
     /// <summary>Stores and client processes that a fault has stopped.</summary>
     private readonly HashSet<Party> _taken = [];
 
     private readonly IReadOnlyList<NodeProcess> _nodes = cluster.Processes.Nodes;
+
+    private bool _isShuffling;
 
     public FaultLog Log { get; } = new();
 
@@ -98,6 +107,7 @@ internal sealed class Nemesis(
         FaultKind.Split => SplitAsync(fault, cancellation),
         FaultKind.Merge => MergeAsync(fault, cancellation),
         FaultKind.Move => MoveAsync(fault, cancellation),
+        FaultKind.Shuffle => ShuffleAsync(fault, cancellation),
         _ => throw new ArgumentOutOfRangeException(nameof(fault), fault.Kind, null),
     };
 
@@ -270,6 +280,52 @@ internal sealed class Nemesis(
         var isDone = await ComesTrueAsync(
             tikv.Admin, now => now.Any(r => r.Region.Id == region.Id && r.Region.Peers.All(p => p.StoreId != from)), cancellation);
         return $"replica of region {region.Id} {(isDone ? "moved" : "told to move")} from the store with id {from} to {to}";
+    }
+
+    private async Task<string> ShuffleAsync(PlannedFault fault, CancellationToken cancellation)
+    {
+        await using var tikv = await ConnectAsync(cancellation);
+        if (Interlocked.Exchange(ref _isShuffling, true))
+            throw new ImpossibleException("another shuffle is under way");
+        var watch = Stopwatch.StartNew();
+        IReadOnlyList<Operator> operators;
+        try
+        {
+            foreach (var name in _shuffleSchedulers)
+                await tikv.Admin.ChangeSchedulerAsync(new Scheduler { Name = name }, SchedulerChange.Add, cancellation: cancellation);
+            await Task.Delay(fault.Length, cancellation);
+        }
+        finally
+        {
+            // Even a call that failed may have added its scheduler.
+            operators = await EndShuffleAsync(tikv.Admin, cancellation);
+            Volatile.Write(ref _isShuffling, false);
+        }
+
+        var done = operators.Where(o => o.Status == OperatorStatus.Success && o.EndedMillis <= (ulong)watch.ElapsedMilliseconds).ToLookup(o => o.Kind);
+        return $"regions shuffled for {Text(fault.Length)}; operators done: {string.Join(", ", _shuffleSchedulers.Select(n => $"{done[n].Count()} {n}"))}";
+    }
+
+    /// <summary>Removes the schedulers of a shuffle, and returns the operators that PD remembers. Retries while other faults keep PD away.</summary>
+    private static async Task<IReadOnlyList<Operator>> EndShuffleAsync(AdminApi admin, CancellationToken cancellation)
+    {
+        var watch = Stopwatch.StartNew();
+        while (true)
+        {
+            try
+            {
+                var schedulers = (await admin.ListSchedulersAsync(cancellation)).Schedulers.Select(s => s.Scheduler);
+                foreach (var scheduler in schedulers.Where(s => _shuffleSchedulers.Contains(s.Name)))
+                    await admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Remove, cancellation: cancellation);
+                return await admin.ListOperatorsAsync(withEnded: true, cancellation: cancellation);
+            }
+            catch (TikvException e)
+            {
+                if (watch.Elapsed > _pdPatience)
+                    throw new CommandException(ExitCode.Failed, $"PD has not removed the schedulers of a shuffle within {Text(_pdPatience)}: {e.Message}");
+                await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation);
+            }
+        }
     }
 
     /// <summary>Waits until the regions with the clients' keys have reached the state, for a few seconds at most: other faults may prevent it.</summary>

@@ -34,6 +34,9 @@ public enum FaultKind
 
     /// <summary>A replica moves to another store.</summary>
     Move,
+
+    /// <summary>PD moves leaders and replicas and merges regions at random, for a few seconds.</summary>
+    Shuffle,
 }
 
 /// <summary>The data that a cut in the network holds back.</summary>
@@ -51,7 +54,7 @@ public enum CutDirection
 /// <summary>One fault as determined by the seed. What the cluster is doing when it begins is not determined.</summary>
 /// <param name="Number">Counted from 1.</param>
 /// <param name="At">The time since the first fault could begin. The fault begins later if earlier ones were delayed.</param>
-/// <param name="Length">How long a store or client is away, or a link is cut. Zero if the fault has no duration.</param>
+/// <param name="Length">How long a store or client is away, a link is cut, or PD shuffles. Zero if the fault has no duration.</param>
 /// <param name="Store">The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its place.</param>
 public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeSpan Length, int Store)
 {

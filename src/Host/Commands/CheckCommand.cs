@@ -48,7 +48,8 @@ internal static class CheckCommand
 
             Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops stores,
             cuts connections between stores and between clients and stores, kills client processes, moves leaders and replicas, and splits and
-            merges regions. Several faults can overlap.
+            merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and random-merge for a few seconds.
+            Several faults can overlap.
 
             Then it checks that the clients' history is linearizable (with --workload txn: that the transactions had snapshot isolation, and
             that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and that their

@@ -37,6 +37,7 @@ public class FaultScheduleTests
         Assert.All(plan.Where(f => f.Kind == FaultKind.Partition), f => Assert.NotEqual(f.Store, f.Other));
         Assert.Contains(plan, f => f is { Kind: FaultKind.Kill, MeansAll: true });
         Assert.Contains(plan, f => f is { Kind: FaultKind.Partition, MeansAll: true });
+        Assert.All(plan.Where(f => f.Kind == FaultKind.Shuffle), f => Assert.InRange(f.Length.TotalSeconds, 2, 6));
         // Some faults take a majority away, but only those that are allowed to.
         Assert.All(plan.Where(f => f.MeansAll), f => Assert.True(f.MayTakeMajority));
         Assert.InRange(plan.Count(f => f.MayTakeMajority), plan.Count / 5, plan.Count / 2);
