@@ -5,6 +5,7 @@ using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Host.Transfer;
 
 namespace TiKvActors.Host.Tests;
 
@@ -265,6 +266,30 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         Assert.Equal(string.Concat(lines.Order(StringComparer.Ordinal)), output);
         var checksum = (await RunAsync("raw", "checksum", "import:", "import;")).Output;
         Assert.Contains("keys 3000", checksum, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Import_splits_and_scatters_regions_once_and_only_warns_of_a_failure()
+    {
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
+        Assert.Equal("splitting off and scattering 2 regions ahead of the import\n", await SplitAsync("ahead:1", "ahead:2"));
+        foreach (var key in new[] { "ahead:1", "ahead:2" })
+        {
+            var region = (await tikv.Admin.GetRegionOfKeyAsync(Encoding.UTF8.GetBytes(key)))!;
+            Assert.Equal(key, Encoding.UTF8.GetString(region.StartKey));
+            Assert.Contains(await tikv.Admin.ListOperatorsAsync(region.Region.Id, withEnded: true), o => o.Reason == "regions are scattered");
+        }
+
+        Assert.Equal("", await SplitAsync("ahead:1", "ahead:2"));
+        Assert.StartsWith("warning: could not split the regions, importing anyway: ", await SplitAsync(new string('k', 20_000)));
+
+        async Task<string> SplitAsync(params string[] keys)
+        {
+            var messages = new StringWriter();
+            await new ImportSplitter(tikv.Admin, new Output(TextWriter.Null, messages, json: false), TimeSpan.FromSeconds(60))
+                .RunAsync([.. keys.Select(Encoding.UTF8.GetBytes)], CancellationToken.None);
+            return messages.ToString();
+        }
     }
 
     [Fact]

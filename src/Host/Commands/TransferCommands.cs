@@ -38,15 +38,25 @@ internal static class TransferCommands
         var command = new Command(
             "import",
             "Store every key<TAB>value line of a file\n\n"
-                + "\\xNN stands for any byte. With a third field, ttl=SECONDS, the key expires that many seconds after the import, otherwise never."
+                + "\\xNN stands for any byte. With a third field, ttl=SECONDS, the key expires that many seconds after the import, otherwise never.\n"
+                + "If a file has more than 96 MiB of data, regions are first split and spread over the stores."
                 + "\n\nExample: ./tkv raw import words.tsv") { file, fromLine };
-        command.SetAction((parsed, cancellation) => common.WithClient(parsed, cancellation, async (client, output) =>
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
         {
-            using var input = Utf8Lines.Open(parsed.GetRequiredValue(file));
+            var path = parsed.GetRequiredValue(file);
+            using var input = Utf8Lines.Open(path);
+            // Standard input and pipes can be read only once.
+            if (path != "-" && input.Length is not null)
+            {
+                await using var samples = File.OpenRead(path);
+                await new ImportSplitter(client.Admin, output, common.Timeout(parsed))
+                    .RunAsync(SplitKeys.Choose(samples, keys.IsHex(parsed)), cancellation);
+            }
+
             var progress = new ProgressLine(
                 parsed.InvocationConfiguration.Error, "import", input.Length, !Console.IsErrorRedirected);
             var importer = new Importer(
-                (lines, c) => client.BatchPutAsync([.. lines.Select(l => new RawKeyValue(l.Key, l.Value, l.Ttl))], null, c), progress.Report,
+                (lines, c) => client.Raw.BatchPutAsync([.. lines.Select(l => new RawKeyValue(l.Key, l.Value, l.Ttl))], null, c), progress.Report,
                 keys.IsHex(parsed));
             try
             {
