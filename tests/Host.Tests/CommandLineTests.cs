@@ -390,6 +390,11 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         using var http = new HttpClient();
         using var page = JsonDocument.Parse(await http.GetStringAsync(new Uri($"http://{cluster.Endpoint.Split(',')[0]}/pd/api/v1/config/rules")));
         Assert.Equal(["default", "few"], page.RootElement.EnumerateArray().Select(r => r.GetProperty("id").GetString()));
+        // The regions of this cluster begin at encoded keys, so 61 can't be the start of a rule.
+        using var plain = new StringContent(
+            """{"group_id":"pd","id":"plain","start_key":"61","role":"voter","count":3}""", Encoding.UTF8, "application/json");
+        using var refusal = await http.PostAsync(new Uri($"http://{cluster.Endpoint}/pd/api/v1/config/rule"), plain);
+        Assert.Contains("key 61 must be encoded", await refusal.Content.ReadAsStringAsync());
         Assert.Equal((0, "", ""), await RunAsync("ctl", "placement", "remove", "few"));
         await Eventually.TrueAsync(async () => await ReplicasAsync() == 3, "the range has three replicas again");
 

@@ -1,15 +1,18 @@
-using System.Globalization;
 using System.Text.Json;
+using System.Web;
+using Google.Protobuf;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
+using TiKvActors.Grpc.Services;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Grpc.Pages;
 
-/// <summary>The pages with which pd-ctl shows and changes stores, operators, schedulers and settings.</summary>
+/// <summary>The pages with which pd-ctl shows and changes regions, operators and schedulers, and removes stores.</summary>
 internal sealed partial class PdPages
 {
     /// <summary>The end of a scheduler's name in PD's tools; PD itself names it without.</summary>
@@ -27,14 +30,7 @@ internal sealed partial class PdPages
         ["empty-region"] = RegionProblem.EmptyRegion,
     };
 
-    /// <summary>PD's names of the conditions for labels.</summary>
-    private static readonly Dictionary<LabelOperator, string> _labelOperators = new()
-    {
-        [LabelOperator.In] = "in",
-        [LabelOperator.NotIn] = "notIn",
-        [LabelOperator.Exists] = "exists",
-        [LabelOperator.NotExists] = "notExists",
-    };
+    private readonly RegionSplitter _splitter = new(actors);
 
     private void MapScheduling(RouteGroupBuilder api)
     {
@@ -47,58 +43,44 @@ internal sealed partial class PdPages
         })
             api.MapGet($"/regions/{name}", (uint? limit, CancellationToken c) =>
                 AnswerAsync(c, asked => ListAsync(asked, new ListRegionsRequest { Order = order, Limit = limit ?? 16 })));
-        api.MapGet("/regions/store/{id}", (ulong id, CancellationToken c) =>
-            AnswerAsync(c, asked => ListAsync(asked, new ListRegionsRequest { StoreId = id })));
+        api.MapGet("/regions/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, async asked =>
+            await ListAsync(asked, new ListRegionsRequest { StoreId = (await FindStoreAsync(asked, id)).Store.Id })));
 
-        api.MapGet("/operators", (CancellationToken c) => AnswerAsync(c, OperatorsAsync));
+        api.MapGet("/operators", (CancellationToken c) => AnswerAsync(c, asked => OperatorsAsync(asked, ended: false)));
+        api.MapGet("/operators/records", (CancellationToken c) => AnswerAsync(c, asked => OperatorsAsync(asked, ended: true)));
         api.MapGet("/operators/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, asked => OperatorAsync(asked, id)));
-        api.MapPost("/operators", (JsonElement body, CancellationToken c) => ParseOperator(body) is { } request
-            ? AnswerAsync(c, asked => ChangeAsync<AddOperatorResponse>(asked, request))
-            : Task.FromResult(Json(
-                "name must be transfer-leader, transfer-peer, merge-region or scatter-region, with region_id and its stores", StatusCodes.Status400BadRequest)));
+        api.MapPost("/operators", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
+            Text(body, "name") == "split-region" ? SplitAsync(asked, body) : ChangeAsync<AddOperatorResponse>(asked, ParseOperator(body))));
         api.MapDelete("/operators/{id}", (ulong id, CancellationToken c) =>
             AnswerAsync(c, asked => ChangeAsync<CancelOperatorResponse>(asked, new CancelOperatorRequest { RegionId = id })));
 
-        api.MapGet("/schedulers", (CancellationToken c) => AnswerAsync(c, SchedulersAsync));
-        api.MapPost("/schedulers", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked => ChangeAsync(
-            asked, new Scheduler { Name = NameOf(Text(body, "name")), StoreId = Number(body, "store_id") }, SchedulerChange.Add)));
+        api.MapGet("/schedulers", (string? status, CancellationToken c) => AnswerAsync(c, asked => SchedulersAsync(asked, status)));
+        api.MapPost("/schedulers", (JsonElement body, CancellationToken c) =>
+            AnswerAsync(c, asked => AddSchedulerAsync(asked, Text(body, "name"), body)));
         api.MapPost("/schedulers/{name}", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
         {
-            var seconds = Number(body, "delay");
-            return ChangeAsync(asked, ParseScheduler(name), seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause, seconds * 1000);
+            var seconds = Math.Min(Number(body, "delay"), uint.MaxValue);
+            return ChangeSchedulersAsync(asked, name, seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause, seconds * 1000);
         }));
         api.MapDelete("/schedulers/{name}", (string name, CancellationToken c) =>
-            AnswerAsync(c, asked => ChangeAsync(asked, ParseScheduler(name), SchedulerChange.Remove)));
+            AnswerAsync(c, asked => ChangeSchedulersAsync(asked, name, SchedulerChange.Remove)));
+        // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths change.
+        api.MapPost("/scheduler-config/{name}/config", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
+            IsMissing(Field(body, "store_id")) ? throw Invalid("the only setting of a scheduler is store_id") : AddSchedulerAsync(asked, name, body)));
+        api.MapDelete("/scheduler-config/{name}/delete/{id}", (string name, ulong id, CancellationToken c) =>
+            AnswerAsync(c, asked => ChangeSchedulersAsync(asked, $"{name}-{id}", SchedulerChange.Remove)));
 
-        api.MapGet("/config/rules", (CancellationToken c) => AnswerAsync(c, RulesAsync));
-        // PD's tools put the group before the name, as in schedule.leader-schedule-limit.
-        api.MapPost("/config", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked => SetAsync(
-            asked, 0, body, name => name[(name.IndexOf('.', StringComparison.Ordinal) + 1)..])));
-        api.MapPost("/store/{id}/weight", (ulong id, JsonElement body, CancellationToken c) =>
-            AnswerAsync(c, asked => SetAsync(asked, id, body, name => $"{name}-weight")));
-        api.MapPost("/store/{id}/label", (ulong id, JsonElement body, CancellationToken c) =>
-            AnswerAsync(c, asked => SetAsync(asked, id, body, name => $"label.{name}")));
-        api.MapPost("/store/{id}/limit", (ulong id, JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
-            ChangeAsync<ChangeSettingResponse>(asked, new ChangeSettingRequest { StoreId = id, Name = "limit", Value = Value(body, "rate") })));
-        api.MapDelete("/store/{id}", (ulong id, bool? force, CancellationToken c) => AnswerAsync(c, asked =>
-            ChangeAsync<RemoveStoreResponse>(asked, new RemoveStoreRequest { StoreId = id, PhysicallyDestroyed = force == true })));
-        api.MapPost("/store/{id}/state", (ulong id, string? state, CancellationToken c) => state == "Up"
-            ? AnswerAsync(c, asked => ChangeAsync<CancelStoreRemovalResponse>(asked, new CancelStoreRemovalRequest { StoreId = id }))
-            : Task.FromResult(Json("the only state that can be set is Up, which cancels a removal", StatusCodes.Status400BadRequest)));
-    }
-
-    private async Task<IResult> RulesAsync(Asked asked)
-    {
-        var response = await AskAsync<ListPlacementRulesResponse>(asked, new ListPlacementRulesRequest());
-        return Json(response.Rules.Select(r => new
+        api.MapDelete("/store/{id}", (ulong id, bool? force, CancellationToken c) => AnswerAsync(c, async asked =>
         {
-            GroupId = "pd",
-            r.Rule.Id,
-            StartKey = Convert.ToHexStringLower(r.Rule.StartKey.Span),
-            EndKey = Convert.ToHexStringLower(r.Rule.EndKey.Span),
-            Role = r.Rule.Role == PeerRole.Learner ? "learner" : "voter",
-            Count = r.Replicas,
-            LabelConstraints = r.Rule.Constraints.Select(c => new { c.Key, Op = _labelOperators[c.Operator], Values = c.Values.ToList() }),
+            await FindStoreAsync(asked, id);
+            return await ChangeAsync<RemoveStoreResponse>(asked, new RemoveStoreRequest { StoreId = id, PhysicallyDestroyed = force == true });
+        }));
+        api.MapPost("/store/{id}/state", (ulong id, string? state, CancellationToken c) => AnswerAsync(c, async asked =>
+        {
+            await FindStoreAsync(asked, id);
+            return state == "Up"
+                ? await ChangeAsync<CancelStoreRemovalResponse>(asked, new CancelStoreRemovalRequest { StoreId = id })
+                : throw Invalid("the only state that can be set is Up, which cancels a removal");
         }));
     }
 
@@ -108,13 +90,18 @@ internal sealed partial class PdPages
         return Json(new { response.Regions.Count, Regions = response.Regions.Select(r => Describe(r.Region, r.Leader, r.Statistics)) });
     }
 
-    private async Task<IResult> OperatorsAsync(Asked asked) =>
-        Json((await AskAsync<ListOperatorsResponse>(asked, new ListOperatorsRequest())).Operators.Select(Describe));
+    // ---- Operators
+
+    private async Task<IResult> OperatorsAsync(Asked asked, bool ended)
+    {
+        var response = await AskAsync<ListOperatorsResponse>(asked, new ListOperatorsRequest { WithEnded = ended });
+        return Json(response.Operators.Where(o => !ended || o.Status != OperatorStatus.Running).Select(Describe));
+    }
 
     private async Task<IResult> OperatorAsync(Asked asked, ulong regionId)
     {
         var response = await AskAsync<ListOperatorsResponse>(asked, new ListOperatorsRequest { RegionId = regionId, WithEnded = true });
-        return response.Operators is [var newest, ..]
+        return regionId != 0 && response.Operators is [var newest, ..]
             ? Json(Describe(newest)) : Json($"region {regionId} has no operator", StatusCodes.Status404NotFound);
     }
 
@@ -129,91 +116,140 @@ internal sealed partial class PdPages
         Detail = one.Detail.Length == 0 ? null : one.Detail,
     };
 
-    /// <returns>Null if the body describes no operator.</returns>
-    private static AddOperatorRequest? ParseOperator(JsonElement body)
+    private static AddOperatorRequest ParseOperator(JsonElement body) => Text(body, "name") switch
     {
-        var request = new AddOperatorRequest { RegionId = Number(body, "region_id") };
-        switch (Text(body, "name"))
+        "transfer-leader" => new() { RegionId = Number(body, "region_id"), LeaderStoreId = Number(body, "to_store_id") },
+        "transfer-peer" => new()
         {
-            case "transfer-leader":
-                request.LeaderStoreId = Number(body, "to_store_id");
-                return request.LeaderStoreId == 0 ? null : request;
-            case "transfer-peer":
-                (request.FromStoreId, request.ToStoreId) = (Number(body, "from_store_id"), Number(body, "to_store_id"));
-                return request.FromStoreId == 0 || request.ToStoreId == 0 ? null : request;
-            case "merge-region":
-                (request.RegionId, request.MergeIntoRegionId) = (Number(body, "source_region_id"), Number(body, "target_region_id"));
-                return request.MergeIntoRegionId == 0 ? null : request;
-            case "scatter-region":
-                request.Scatter = true;
-                return request;
-            default:
-                return null;
-        }
+            RegionId = Number(body, "region_id"),
+            FromStoreId = Number(body, "from_store_id"),
+            ToStoreId = Number(body, "to_store_id"),
+        },
+        "merge-region" => new() { RegionId = Number(body, "source_region_id"), MergeIntoRegionId = Number(body, "target_region_id") },
+        "scatter-region" => new() { RegionId = Number(body, "region_id"), Scatter = true },
+        _ => throw Invalid("name must be transfer-leader, transfer-peer, merge-region, split-region or scatter-region"),
+    };
+
+    /// <summary>Splits a region at the keys in the body. No operator begins: the split is done when the page answers.</summary>
+    private async Task<IResult> SplitAsync(Asked asked, JsonElement body)
+    {
+        var id = Number(body, "region_id");
+        var keys = Items(body, "keys").Select(key => HexKey(key.ToString())).ToList();
+        if (Text(body, "policy") != "usekey" || keys.Count == 0)
+            throw Invalid("split-region needs the policy usekey, and keys in hexadecimal: it can't find the middle of a region");
+        var region = (await AskAsync<GetRegionResponse>(asked, new GetRegionByIDRequest { RegionId = id })).Region
+            ?? throw NotFound($"region {id} not found");
+        if (keys.Find(key => key == region.StartKey || !KeyRanges.Contains(region, key)) is { } outside)
+            throw Invalid($"key {Convert.ToHexString(outside.Span)} is not inside region {id}");
+        var header = new RequestHeader { ClusterId = asked.Members.Header.ClusterId };
+        var response = await _splitter.SplitAsync(new SplitRegionsRequest { Header = header, SplitKeys = { keys } }, asked.Time);
+        return response.FinishedPercentage == 100
+            ? Done()
+            : throw RpcErrors.Unavailable(response.Header.Error?.Message ?? $"region {id} was not split at all of the keys");
     }
 
-    private async Task<IResult> SchedulersAsync(Asked asked)
+    // ---- Schedulers
+
+    private async Task<IResult> SchedulersAsync(Asked asked, string? status)
     {
+        if (status is not (null or "paused"))
+            throw Invalid("the only status of a scheduler is paused");
         var response = await AskAsync<ListSchedulersResponse>(asked, new ListSchedulersRequest());
-        return Json(response.Schedulers.Select(s => s.Scheduler.Name + SchedulerSuffix + (s.Scheduler.StoreId == 0 ? "" : $"-{s.Scheduler.StoreId}")));
+        return Json(response.Schedulers.Where(s => status is null || s.PausedMillis > 0).Select(s => FullName(s.Scheduler)));
     }
 
-    /// <summary>Reads a scheduler's name in PD's form: for example balance-leader-scheduler, or evict-leader-scheduler-1 for store 1.</summary>
-    private static Scheduler ParseScheduler(string name)
+    /// <summary>Returns a scheduler's name in PD's form, followed by its store or key range: for example evict-leader-scheduler-1.</summary>
+    private static string FullName(Scheduler scheduler) => scheduler.Name + SchedulerSuffix + scheduler switch
     {
-        var end = name.LastIndexOf('-');
-        return ulong.TryParse(name.AsSpan(end + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var store)
-            ? new Scheduler { Name = NameOf(name[..end]), StoreId = store }
-            : new Scheduler { Name = NameOf(name) };
-    }
+        { StoreId: not 0 } => $"-{scheduler.StoreId}",
+        { StartKey.IsEmpty: true, EndKey.IsEmpty: true } => "",
+        _ => $"-{Convert.ToHexString(scheduler.StartKey.Span)}-{Convert.ToHexString(scheduler.EndKey.Span)}",
+    };
 
     private static string NameOf(string scheduler) =>
         scheduler.EndsWith(SchedulerSuffix, StringComparison.Ordinal) ? scheduler[..^SchedulerSuffix.Length] : scheduler;
 
-    private Task<IResult> ChangeAsync(Asked asked, Scheduler scheduler, SchedulerChange change, ulong pauseMillis = 0) =>
-        ChangeAsync<ChangeSchedulerResponse>(
-            asked, new ChangeSchedulerRequest { Scheduler = scheduler, Change = change, PauseMillis = pauseMillis });
-
-    /// <summary>Sets every property of the body, up to the first that PD refuses.</summary>
-    private async Task<IResult> SetAsync(Asked asked, ulong storeId, JsonElement body, Func<string, string> toSetting)
+    private async Task<IResult> AddSchedulerAsync(Asked asked, string name, JsonElement body)
     {
-        var result = Json("the body must be an object with the settings", StatusCodes.Status400BadRequest);
-        foreach (var property in body.ValueKind == JsonValueKind.Object ? [.. body.EnumerateObject()] : Array.Empty<JsonProperty>())
+        var scheduler = new Scheduler
         {
-            var response = await AskForChangeAsync<ChangeSettingResponse>(
-                asked, new ChangeSettingRequest { StoreId = storeId, Name = toSetting(property.Name), Value = TextOf(property.Value) });
-            result = ResultOf(response);
-            if (response.Header.Error is not null)
-                break;
-        }
-
-        return result;
+            Name = NameOf(name),
+            StoreId = IsMissing(Field(body, "store_id")) ? 0 : Number(body, "store_id"),
+            // pd-ctl escapes these keys as in the query of a URL.
+            StartKey = ByteString.CopyFrom(HttpUtility.UrlDecodeToBytes(Text(body, "start_key"))),
+            EndKey = ByteString.CopyFrom(HttpUtility.UrlDecodeToBytes(Text(body, "end_key"))),
+        };
+        await CheckRegionKeysAsync(asked, [scheduler.StartKey, scheduler.EndKey]);
+        return await ChangeAsync<ChangeSchedulerResponse>(asked, new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add });
     }
 
-    private async Task<IResult> ChangeAsync<T>(Asked asked, IPdRequest request)
-        where T : IPdResponse => ResultOf(await AskForChangeAsync<T>(asked, request));
+    /// <param name="name">The full name of one scheduler, the name of all of one kind, or "all" to pause or resume every scheduler.</param>
+    private async Task<IResult> ChangeSchedulersAsync(Asked asked, string name, SchedulerChange change, ulong pauseMillis = 0)
+    {
+        var named = (await AskAsync<ListSchedulersResponse>(asked, new ListSchedulersRequest())).Schedulers.Select(s => s.Scheduler)
+            .Where(s => FullName(s) == name || s.Name == NameOf(name) || (name == "all" && change != SchedulerChange.Remove)).ToList();
+        if (named.Count == 0)
+            throw NotFound($"scheduler {name} not found");
+        foreach (var scheduler in named)
+        {
+            await ChangeAsync<ChangeSchedulerResponse>(
+                asked, new ChangeSchedulerRequest { Scheduler = scheduler, Change = change, PauseMillis = pauseMillis });
+        }
 
-    private Task<T> AskForChangeAsync<T>(Asked asked, IPdRequest request)
+        return Done();
+    }
+
+    // ---- Changes and their bodies
+
+    /// <summary>Sends a change to PD, and throws if PD refuses it.</summary>
+    private async Task<IResult> ChangeAsync<T>(Asked asked, IPdRequest request)
         where T : IPdResponse
     {
         request.Header = new RequestHeader { ClusterId = asked.Members.Header.ClusterId };
-        return actors.AskPdAsync<T>(request, asked.Time);
+        return (await actors.AskPdAsync<T>(request, asked.Time)).Header.Error switch
+        {
+            null => Done(),
+            { Type: ErrorType.EntryNotFound or ErrorType.RegionNotFound } error => throw NotFound(error.Message),
+            var error => throw Invalid(error.Message),
+        };
     }
 
-    private static IResult ResultOf(IPdResponse response) =>
-        response.Header.Error is { } error ? Json(error.Message, StatusCodes.Status400BadRequest) : Json("done");
+    /// <summary>Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not show them.</summary>
+    private async Task CheckRegionKeysAsync(Asked asked, IEnumerable<ByteString> keys)
+    {
+        if (keys.FirstOrDefault(key => !key.IsEmpty && !(Memcomparable.TryDecode(key.Span, out _, out var end) && end == key.Length)) is not { } plain)
+            return;
+        var cluster = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), asked.Time);
+        if (cluster.ApiVersion == APIVersion.V2 || cluster.KeyKind == KeyKind.Transactional)
+            throw Invalid($"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are");
+    }
 
-    private static string Text(JsonElement body, string name) =>
-        body.ValueKind == JsonValueKind.Object && body.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String
-            ? value.GetString()! : "";
+    private static IResult Done() => Json("done");
 
+    private static JsonElement Field(JsonElement body, string name) =>
+        body.ValueKind == JsonValueKind.Object && body.TryGetProperty(name, out var value) ? value : default;
+
+    private static bool IsMissing(JsonElement value) => value.ValueKind is JsonValueKind.Undefined or JsonValueKind.Null;
+
+    /// <summary>Returns an optional string; empty if it is missing.</summary>
+    private static string Text(JsonElement body, string name) => Field(body, name) switch
+    {
+        { ValueKind: JsonValueKind.String } value => value.GetString()!,
+        var value => IsMissing(value) ? "" : throw Invalid($"{name} must be a string"),
+    };
+
+    /// <summary>Returns an optional list; empty if it is missing.</summary>
+    private static List<JsonElement> Items(JsonElement body, string name) => Field(body, name) switch
+    {
+        { ValueKind: JsonValueKind.Array } value => [.. value.EnumerateArray()],
+        var value => IsMissing(value) ? [] : throw Invalid($"{name} must be a list"),
+    };
+
+    /// <summary>Returns a required whole number.</summary>
     private static ulong Number(JsonElement body, string name) =>
-        ulong.TryParse(Value(body, name), NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : 0;
+        Field(body, name) is { ValueKind: JsonValueKind.Number } value && value.TryGetUInt64(out var number)
+            ? number
+            : throw Invalid($"{name} must be a whole number, at least 0");
 
-    private static string Value(JsonElement body, string name) =>
-        body.ValueKind == JsonValueKind.Object && body.TryGetProperty(name, out var value) ? TextOf(value) : "";
-
-    /// <summary>Returns a value as settings are written: true, not True.</summary>
-    private static string TextOf(JsonElement value) =>
-        value.ValueKind is JsonValueKind.True or JsonValueKind.False ? value.GetRawText() : value.ToString();
+    private static ByteString HexKey(string key) => ParseKey(key, "hex") ?? throw Invalid($"\"{key}\" is not hexadecimal");
 }

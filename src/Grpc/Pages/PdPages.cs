@@ -38,7 +38,6 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         api.MapGet("/version", () => Json(new { Version = $"v{TikvVersion.Text}" }));
         api.MapGet("/members", (CancellationToken c) => AnswerAsync(c, Members));
         api.MapGet("/health", (CancellationToken c) => AnswerAsync(c, HealthAsync));
-        api.MapGet("/config", (CancellationToken c) => AnswerAsync(c, ConfigAsync));
         api.MapGet("/stores", (CancellationToken c) => AnswerAsync(c, StoresAsync));
         api.MapGet("/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, asked => StoreAsync(asked, id)));
         api.MapGet("/min-resolved-ts", (string? scope, CancellationToken c) => ParseScope(scope) is { } ids
@@ -53,6 +52,8 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
             ? AnswerAsync(c, asked => RegionAsync(asked, new GetRegionRequest { RegionKey = regionKey }))
             : Task.FromResult(Json($"\"{key}\" is not hexadecimal", StatusCodes.Status400BadRequest)));
         MapScheduling(api);
+        MapSettings(api);
+        MapRules(api);
     }
 
     /// <returns>Null if the key doesn't match the format.</returns>
@@ -76,9 +77,20 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         }
         catch (RpcException e)
         {
-            return Json(e.Status.Detail, StatusCodes.Status503ServiceUnavailable);
+            return Json(e.Status.Detail, e.StatusCode switch
+            {
+                StatusCode.InvalidArgument => StatusCodes.Status400BadRequest,
+                StatusCode.NotFound => StatusCodes.Status404NotFound,
+                _ => StatusCodes.Status503ServiceUnavailable,
+            });
         }
     }
+
+    /// <summary>Returns the exception that <see cref="AnswerAsync"/> turns into status 400.</summary>
+    private static RpcException Invalid(string why) => RpcErrors.Of(StatusCode.InvalidArgument, why);
+
+    /// <summary>Returns the exception that <see cref="AnswerAsync"/> turns into status 404.</summary>
+    private static RpcException NotFound(string why) => RpcErrors.Of(StatusCode.NotFound, why);
 
     private async Task<T> AskAsync<T>(Asked asked, IPdRequest request)
         where T : IPdResponse
@@ -123,27 +135,24 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
             m => new { m.Name, m.MemberId, ClientUrls = m.ClientUrls.ToList(), Health = healthy.Contains(m.MemberId) }));
     }
 
-    private async Task<IResult> ConfigAsync(Asked asked)
-    {
-        var response = await AskAsync<GetClusterConfigResponse>(asked, new GetClusterConfigRequest());
-        var replication = new Dictionary<string, object> { ["max-replicas"] = response.Cluster.MaxPeerCount };
-        return Results.Text(ConfigJson.Text(actors.System.Settings.Config, ("replication", replication)) + "\n", ConfigJson.ContentType);
-    }
-
     // ---- Stores
+
+    /// <summary>Returns the stores without those that were removed.</summary>
+    private async Task<List<StoreStatus>> ListStoresAsync(Asked asked) =>
+        [.. (await AskAsync<GetStoreStatusResponse>(asked, new GetStoreStatusRequest())).Stores.Where(s => s.Condition != StoreCondition.Tombstone)];
+
+    private async Task<StoreStatus> FindStoreAsync(Asked asked, ulong id) =>
+        id != 0 && (await AskAsync<GetStoreStatusResponse>(asked, new GetStoreStatusRequest { StoreId = id })).Stores is [var store]
+            ? store
+            : throw NotFound($"store {id} not found");
 
     private async Task<IResult> StoresAsync(Asked asked)
     {
-        var response = await AskAsync<GetStoreStatusResponse>(asked, new GetStoreStatusRequest());
-        var stores = response.Stores.Where(s => s.Condition != StoreCondition.Tombstone).Select(Describe).ToList();
-        return Json(new { stores.Count, Stores = stores });
+        var stores = await Task.WhenAll((await ListStoresAsync(asked)).Select(store => DescribeAsync(asked, store)));
+        return Json(new { Count = stores.Length, Stores = stores });
     }
 
-    private async Task<IResult> StoreAsync(Asked asked, ulong id)
-    {
-        var response = id == 0 ? null : await AskAsync<GetStoreStatusResponse>(asked, new GetStoreStatusRequest { StoreId = id });
-        return response?.Stores is [var store] ? Json(Describe(store)) : Json($"store {id} not found", StatusCodes.Status404NotFound);
-    }
+    private async Task<IResult> StoreAsync(Asked asked, ulong id) => Json(await DescribeAsync(asked, await FindStoreAsync(asked, id)));
 
     /// <returns>The ids of the stores in the scope; empty for all stores. Null if the scope is malformed.</returns>
     private static IReadOnlyCollection<ulong>? ParseScope(string? scope)
@@ -192,8 +201,9 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         }
     }
 
-    private object Describe(StoreStatus status)
+    private async Task<object> DescribeAsync(Asked asked, StoreStatus status)
     {
+        var settings = await SettingsAsync(asked, status.Store.Id);
         var store = status.Store.ForClients();
         return new
         {
@@ -211,7 +221,9 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
             Status = new
             {
                 LeaderCount = status.Leaders,
+                LeaderWeight = Real(settings["leader-weight"]),
                 RegionCount = status.Regions,
+                RegionWeight = Real(settings["region-weight"]),
                 LastHeartbeatTs = TimeProvider.System.GetUtcNow() - TimeSpan.FromMilliseconds(status.SilentMillis),
             },
         };

@@ -287,6 +287,217 @@ test('PD by HTTP', async () => {
   assert.equal((await page('region/key/p3?format=hex'))[0], 400);
 });
 
+// Sends a request to one of PD's pages. Returns the status and the JSON of the response.
+async function http(method, path, body) {
+  const response = await fetch(`http://${settings.pds[0]}/pd/api/v1/${path}`,
+    { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+  const text = await response.text();
+  return [response.status, text && JSON.parse(text)];
+}
+
+async function succeeds(method, path, body) {
+  const [status, json] = await http(method, path, body);
+  assert.equal(status, 200, `${method} ${path}: ${JSON.stringify(json)}`);
+  return json;
+}
+
+async function fails(expected, why, method, path, body) {
+  const [status, json] = await http(method, path, body);
+  assert.ok(status === expected && why.test(json), `${method} ${path} ${JSON.stringify(body)}: ${status} ${JSON.stringify(json)}`);
+}
+
+async function until(what, condition) {
+  for (const end = Date.now() + 60000; !await condition(); await new Promise(resolve => setTimeout(resolve, 20)))
+    assert.ok(Date.now() < end, `timed out: ${what}`);
+}
+
+const show = path => succeeds('GET', path);
+const storeIds = async () => (await show('stores')).stores.map(s => s.store.id);
+const hex = text => key(text).toString('hex');
+
+test('settings of PD by HTTP', async () => {
+  const before = await show('config');
+  assert.deepEqual(before.replication, { 'max-replicas': 3, 'location-labels': '', 'isolation-level': '' });
+  const changed = { 'max-merge-region-size': 7, 'max-store-down-time': '48h', 'enable-remove-extra-replica': 'false', 'default-store-limit': { 'add-peer': 9 } };
+  await succeeds('POST', 'config/schedule', changed);
+  await succeeds('POST', 'config', { 'schedule.leader-schedule-limit': 6 });
+  await succeeds('POST', 'config/replicate', { 'location-labels': 'zone,host' });
+  await fails(400, /there is no setting nonsense/, 'POST', 'config', { nonsense: 1 });
+  await fails(400, /many is not valid/, 'POST', 'config', { 'leader-schedule-limit': 'many' });
+  await fails(400, /must be a string, a number/, 'POST', 'config', { 'region-schedule-limit': 1, 'leader-schedule-limit': null });
+  for (const body of [{}, [], 'text']) await fails(400, /expected a JSON object/, 'POST', 'config', body);
+  await fails(400, /^$/, 'POST', 'config');
+  const schedule = { ...before.schedule, ...changed, 'leader-schedule-limit': 6 };
+  const replication = { ...before.replication, 'location-labels': 'zone,host' };
+  assert.deepEqual([await show('config'), await show('config/schedule'), await show('config/replicate')], [{ schedule, replication }, schedule, replication]);
+  await succeeds('POST', 'config', { ...before.schedule, ...before.replication });
+  assert.deepEqual(await show('config'), before);
+});
+
+test('settings of stores by HTTP', async () => {
+  const ids = await storeIds();
+  const path = `store/${ids[0]}`;
+  const limits = async () => {
+    const found = await show('stores/limit');
+    return ids.map(id => found[id]['add-peer']);
+  };
+  await succeeds('POST', `${path}/weight`, { leader: 2, region: 0.5 });
+  await succeeds('POST', `${path}/label`, { zone: 'z1', rack: 'r1' });
+  await succeeds('DELETE', `${path}/label`, 'rack');
+  await succeeds('POST', `${path}/limit`, { rate: 40, type: 'add-peer' });
+  await fails(400, /region must be a number/, 'POST', `${path}/weight`, { leader: 3, region: -1 });
+  await fails(400, /zone must be a string/, 'POST', `${path}/label`, { zone: ['z2'] });
+  await fails(400, /one by one/, 'POST', `${path}/label?force=true`, { host: 'h1' });
+  await fails(400, /key of the label/, 'DELETE', `${path}/label`, { zone: 'z1' });
+  await fails(400, /rate must be a number/, 'POST', `${path}/limit`, {});
+  await fails(400, /only type of limit is add-peer/, 'POST', `${path}/limit`, { rate: 1, type: 'remove-peer' });
+  await fails(400, /positive number/, 'POST', 'stores/limit', { rate: 0 });
+  await fails(404, /no store has these labels/, 'POST', 'stores/limit', { rate: 1, labels: { zone: 'z2' } });
+  const { store, status } = await show(path);
+  assert.deepEqual([status.leader_weight, status.region_weight, store.labels], [2, 0.5, [{ key: 'zone', value: 'z1' }]]);
+  assert.deepEqual(await limits(), [40, 15, 15]);
+  await succeeds('POST', 'stores/limit', { rate: 20 });
+  assert.deepEqual(await limits(), [20, 20, 20]);
+  await succeeds('POST', 'stores/limit', { rate: 30, labels: { zone: 'z1' } });
+  assert.deepEqual(await limits(), [30, 20, 20]);
+  await succeeds('POST', `${path}/weight`, { leader: 1, region: 1 });
+  for (const unknown of [0, 999999]) {
+    for (const [page, body] of [['weight', { leader: 1, region: 1 }], ['label', { zone: 'z1' }], ['limit', { rate: 1 }], ['state?state=Up']])
+      await fails(404, new RegExp(`store ${unknown}`), 'POST', `store/${unknown}/${page}`, body);
+    await fails(404, /not found/, 'DELETE', `store/${unknown}`);
+  }
+});
+
+test('removal of a store by HTTP', async () => {
+  const path = `store/${(await storeIds())[2]}`;
+  const state = async () => (await show(path)).store.state_name;
+  await fails(400, /Add one first/, 'DELETE', path);
+  await fails(400, /is alive/, 'DELETE', `${path}?force=true`);
+  // Without operators for replicas, the regions stay as they are and the removal doesn't end.
+  await succeeds('POST', 'config', { 'replica-schedule-limit': 0, 'region-schedule-limit': 0, 'max-replicas': 2 });
+  await succeeds('DELETE', path);
+  assert.equal(await state(), 'Offline');
+  assert.ok((await show('regions/check/offline-peer')).count > 0);
+  await fails(400, /only state that can be set is Up/, 'POST', `${path}/state?state=Tombstone`);
+  await succeeds('POST', `${path}/state?state=Up`);
+  assert.equal(await state(), 'Up');
+  await succeeds('POST', 'config', { 'max-replicas': 3, 'replica-schedule-limit': '', 'region-schedule-limit': '' });
+  await until('all regions have three peers', async () => (await show('regions/check/miss-peer')).count === 0);
+});
+
+test('lists of regions by HTTP', async () => {
+  const { count } = await show('regions');
+  assert.equal((await show(`regions/store/${(await storeIds())[0]}`)).count, count);
+  for (const order of ['size', 'keys', 'writeflow', 'readflow'])
+    assert.equal((await show(`regions/${order}?limit=2`)).regions.length, 2);
+  const keys = (await show('regions/keys')).regions.map(r => r.approximate_keys);
+  assert.deepEqual(keys, keys.toSorted((a, b) => b - a));
+  assert.equal((await show('regions/check/down-peer')).count, 0);
+  await fails(400, /unknown check nonsense: use one of miss-peer/, 'GET', 'regions/check/nonsense');
+  for (const unknown of [0, 999999]) await fails(404, /not found/, 'GET', `regions/store/${unknown}`);
+});
+
+test('schedulers by HTTP', async () => {
+  const [first, second] = await storeIds();
+  const before = await show('schedulers');
+  const added = async () => (await show('schedulers')).filter(name => !before.includes(name)).sort();
+  const evict = 'evict-leader-scheduler';
+  await succeeds('POST', 'schedulers', { name: evict, store_id: first });
+  await succeeds('POST', `scheduler-config/${evict}/config`, { name: evict, store_id: second });
+  assert.deepEqual(await added(), [`${evict}-${first}`, `${evict}-${second}`].sort());
+  await succeeds('DELETE', `scheduler-config/${evict}/delete/${first}`);
+  assert.deepEqual(await added(), [`${evict}-${second}`]);
+  await succeeds('DELETE', `schedulers/${evict}`);
+  await succeeds('POST', 'schedulers', { name: 'scatter-range-scheduler', start_key: 'p2', end_key: 'p%FF', range_name: 'p' });
+  assert.deepEqual(await added(), ['scatter-range-scheduler-7032-70FF']);
+  await succeeds('DELETE', 'schedulers/scatter-range-scheduler-7032-70FF');
+
+  await succeeds('POST', 'schedulers/balance-leader-scheduler', { delay: 600 });
+  for (const body of [{}, { delay: -1 }, { delay: 'long' }]) await fails(400, /delay must be/, 'POST', 'schedulers/balance-leader-scheduler', body);
+  assert.deepEqual(await show('schedulers?status=paused'), ['balance-leader-scheduler']);
+  await succeeds('POST', 'schedulers/all', { delay: 0 });
+  assert.deepEqual(await show('schedulers?status=paused'), []);
+
+  await fails(400, /there is no scheduler nonsense/, 'POST', 'schedulers', { name: 'nonsense' });
+  await fails(400, /needs a store/, 'POST', 'schedulers', { name: evict });
+  await fails(400, /there is no store 999999/, 'POST', 'schedulers', { name: evict, store_id: 999999 });
+  await fails(400, /only setting of a scheduler/, 'POST', 'scheduler-config/balance-leader-scheduler/config', { batch: 4 });
+  await fails(400, /only status/, 'GET', 'schedulers?status=asleep');
+  await fails(404, /not found/, 'POST', 'schedulers/nonsense', { delay: 1 });
+  for (const name of ['all', `${evict}-${first}`]) await fails(404, /not found/, 'DELETE', `schedulers/${name}`);
+  assert.deepEqual(await show('schedulers'), before);
+});
+
+test('operators by HTTP', async () => {
+  const ids = await storeIds();
+  const regionOf = text => show(`region/key/${text}`);
+  const add = async body => (await http('POST', 'operators', body))[0] === 200;
+  await succeeds('POST', 'schedulers/all', { delay: 600 });
+  const split = { name: 'split-region', region_id: (await regionOf('p3')).id, policy: 'usekey', keys: [hex('p3')] };
+  await fails(400, /needs the policy usekey/, 'POST', 'operators', { ...split, policy: 'scan' });
+  await fails(400, /not hexadecimal/, 'POST', 'operators', { ...split, keys: ['p3'] });
+  await fails(400, /not inside region/, 'POST', 'operators', { ...split, keys: [hex('p5')] });
+  await fails(404, /region 999999 not found/, 'POST', 'operators', { ...split, region_id: 999999 });
+  await succeeds('POST', 'operators', split);
+  const { id, start_key } = await regionOf('p3');
+  assert.equal(start_key, hex('p3'));
+
+  await until('the region is scattered', () => add({ name: 'scatter-region', region_id: id }));
+  await until('the scattering has ended', async () => (await show('operators')).every(o => o.region_id !== id));
+  const { leader } = await regionOf('p3');
+  const other = ids.find(store => store !== leader.store_id);
+  await until('the transfer has begun', () => add({ name: 'transfer-leader', region_id: id, to_store_id: other }));
+  await until('the transfer has ended', async () => (await show(`operators/${id}`)).status === 'SUCCESS');
+  assert.equal((await regionOf('p3')).leader.store_id, other);
+  // A transfer may end before its cancellation arrives, so both are repeated until one is cancelled.
+  let round = 0;
+  await until('an operator is cancelled', async () =>
+    await add({ name: 'transfer-leader', region_id: id, to_store_id: ids[round++ % 3] }) && (await http('DELETE', `operators/${id}`))[0] === 200);
+  assert.ok((await show('operators/records')).some(o => o.region_id === id && o.status === 'CANCEL'));
+
+  await fails(400, /already has a peer/, 'POST', 'operators', { name: 'transfer-peer', region_id: id, from_store_id: ids[0], to_store_id: ids[1] });
+  await fails(400, /store 999999/, 'POST', 'operators', { name: 'transfer-leader', region_id: id, to_store_id: 999999 });
+  await fails(400, /to_store_id must be/, 'POST', 'operators', { name: 'transfer-leader', region_id: id });
+  for (const body of [{ name: 'nonsense' }, []]) await fails(400, /name must be/, 'POST', 'operators', body);
+  await fails(404, /region 999999 not found/, 'POST', 'operators', { name: 'scatter-region', region_id: 999999 });
+  for (const unknown of [0, 999999]) {
+    await fails(404, /no operator/, 'GET', `operators/${unknown}`);
+    await fails(404, /no running operator/, 'DELETE', `operators/${unknown}`);
+  }
+
+  const target = (await regionOf('p2')).id;
+  await until('the merge has begun', () => add({ name: 'merge-region', source_region_id: id, target_region_id: target }));
+  await until('the merge has ended', async () => (await regionOf('p3'))?.id === target);
+  await succeeds('POST', 'schedulers/all', { delay: 0 });
+});
+
+test('placement rules by HTTP', async () => {
+  const rule = {
+    group_id: 'pd', id: 'some', start_key: hex('p2'), end_key: hex('p4'), role: 'voter', count: 3,
+    label_constraints: [{ key: 'disk', op: 'notIn', values: ['tape'] }],
+  };
+  const names = async () => (await show('config/rules/group/pd')).map(r => r.id);
+  await succeeds('POST', 'config/rule', rule);
+  assert.deepEqual(await show('config/rule/pd/some'), rule);
+  // pd-ctl saves all the rules that it has loaded, the default rule too.
+  const loaded = (await show('config/rules')).map(r => ({ ...r, action: 'add', is_witness: false }));
+  await succeeds('POST', 'config/rules/batch', [...loaded, { group_id: 'pd', id: 'some', action: 'del' }, { ...rule, id: 'other' }]);
+  assert.deepEqual(await names(), ['default', 'other']);
+  await succeeds('DELETE', 'config/rule/pd/other');
+
+  for (const [why, change] of [
+    [/group_id must be pd/, { group_id: 'tiflash' }], [/role must be/, { role: 'leader' }], [/not hexadecimal/, { start_key: 'xyz' }],
+    [/count must be/, { count: -1 }], [/only 3/, { count: 4 }], [/op must be/, { label_constraints: [{ key: 'disk', op: 'like' }] }],
+    [/don't support location_labels/, { location_labels: ['zone'] }], [/default rule can't be changed/, { id: 'default' }],
+  ]) await fails(400, why, 'POST', 'config/rule', { ...rule, ...change });
+  await fails(400, /list of rules/, 'POST', 'config/rules/batch', rule);
+  await fails(400, /action must be/, 'POST', 'config/rules/batch', [rule, { ...rule, action: 'move' }]);
+  for (const method of ['GET', 'DELETE']) {
+    for (const path of ['pd/other', 'tiflash/default']) await fails(404, /there is no placement rule/, method, `config/rule/${path}`);
+  }
+  assert.deepEqual([await names(), await show('config/rules/group/tiflash')], [['default'], []]);
+});
+
 test('the status port of a store', async () => {
   for (const address of settings.statuses) {
     assert.equal((await get(`http://${address}/status`))[0], 200);
