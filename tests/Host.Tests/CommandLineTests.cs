@@ -478,6 +478,54 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
     }
 
     [Fact]
+    public async Task Store_shows_the_weights_limit_and_labels_that_were_set()
+    {
+        var id = (await StoreIdsAsync())[0];
+        Assert.Equal(("1", "1", "15", "{}"), await ShownAsync());
+        await SucceedsAsync("ctl", "store", "weight", id, "2", "0.5");
+        await SucceedsAsync("ctl", "store", "limit", id, "40");
+        await SucceedsAsync("ctl", "store", "label", id, "rack=r1", "zone=eu-1");
+
+        await FailsAsync(2, "REGIONS heavy: must be a number, at least 0", "ctl", "store", "weight", id, "3", "heavy");
+        await FailsAsync(1, "it must be a positive number", "ctl", "store", "limit", id, "0");
+        await FailsAsync(2, "a label has the form KEY=VALUE", "ctl", "store", "label", id, "zone");
+        await FailsAsync(3, "no such store: 999999", "ctl", "store", "weight", "999999", "1", "1");
+        await FailsAsync(3, "no such store: 999999", "ctl", "store", "limit", "999999", "1");
+        await FailsAsync(3, "no such store: 0", "ctl", "store", "label", "0", "zone=eu-1");
+        Assert.Equal(("2", "0.5", "40", """{"rack":"r1","zone":"eu-1"}"""), await ShownAsync());
+        Assert.Contains(
+            "weights   2 for leaders, 0.5 for regions\nlimit     40 new replicas a minute\n", (await RunAsync("ctl", "store", "show", id)).Output);
+
+        await SucceedsAsync("ctl", "store", "weight", id, "1", "1");
+        await SucceedsAsync("ctl", "store", "limit", id, "");
+        await SucceedsAsync("ctl", "store", "label", id, "rack=", "zone=");
+        Assert.Equal(("1", "1", "15", "{}"), await ShownAsync());
+
+        async Task<(string, string, string, string)> ShownAsync()
+        {
+            var store = (await JsonAsync("ctl", "store", "show", id))[0];
+            return (Field("leaderWeight"), Field("regionWeight"), Field("limit"), Field("labels"));
+
+            string Field(string name) => store.GetProperty(name).GetRawText();
+        }
+    }
+
+    private async Task<List<string>> StoreIdsAsync()
+    {
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
+        return [.. (await tikv.Admin.ListStoresAsync()).Select(s => s.Id.ToString(CultureInfo.InvariantCulture))];
+    }
+
+    private async Task SucceedsAsync(params string[] command) => Assert.Equal((0, "", ""), await RunAsync(command));
+
+    private async Task FailsAsync(int exitCode, string why, params string[] command)
+    {
+        var result = await RunAsync(command);
+        Assert.Contains(why, result.Error, StringComparison.Ordinal);
+        Assert.Equal(exitCode, result.ExitCode);
+    }
+
+    [Fact]
     public async Task A_short_benchmark_reports_throughput_syncs_and_acknowledged_writes()
     {
         var (exitCode, output, _) =

@@ -38,14 +38,15 @@ internal static class StoreCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
         var command = new Command(
             "show",
-            "Show one store, and what its removal waits for; exit status 3 if it does not exist\n\nExample: ./tkv ctl store show 4") { id };
+            "Show one store, its weights and limit, and what its removal waits for; exit status 3 if it does not exist\n\nExample: ./tkv ctl store show 4") { id };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
         {
             var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            var policy = await PolicyAsync(admin, store.Store.Id, cancellation);
             if (output.Json)
-                Json(output, store);
+                Json(output, store, policy);
             else
-                Details(output, store);
+                Details(output, store, policy);
         }));
         return command;
     }
@@ -94,7 +95,18 @@ internal static class StoreCommand
             common, "weight", "Set how many leaders and regions a store gets, compared with other stores; 1 is normal, 0 means none", "4 1 0.5",
             [leaders, regions], parsed => [("leader-weight", parsed.GetRequiredValue(leaders)), ("region-weight", parsed.GetRequiredValue(regions))]);
 
-        static Argument<string> Share(string name, string what) => new(name) { Description = $"Share of {what}, for example 0.5" };
+        // PD takes one weight at a time, so both are checked first: an invalid second one must not leave the first one changed.
+        static Argument<string> Share(string name, string what)
+        {
+            var share = new Argument<string>(name) { Description = $"Share of {what}, for example 0.5" };
+            share.Validators.Add(result =>
+            {
+                var text = result.Tokens[0].Value;
+                if (!double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var weight) || !double.IsFinite(weight) || weight < 0)
+                    result.AddError($"{name} {text}: must be a number, at least 0");
+            });
+            return share;
+        }
     }
 
     private static Command Limit(CommonOptions common)
@@ -142,6 +154,19 @@ internal static class StoreCommand
         await admin.GetStoreStatusAsync(storeId, cancellation)
             ?? throw new CommandException(ExitCode.NotFound, $"no such store: {Text(storeId)}");
 
+    /// <summary>The values that <c>weight</c> and <c>limit</c> set.</summary>
+    private sealed record Policy(double LeaderWeight, double RegionWeight, double Limit);
+
+    private static async Task<Policy> PolicyAsync(AdminApi admin, ulong storeId, CancellationToken cancellation)
+    {
+        var own = await admin.GetSettingsAsync(storeId, cancellation);
+        var limit = Find(own, "limit") ?? Find(await admin.GetSettingsAsync(0, cancellation), "store-limit");
+        return new Policy(Find(own, "leader-weight")!.Value, Find(own, "region-weight")!.Value, limit!.Value);
+
+        static double? Find(IEnumerable<PdSetting> settings, string name) =>
+            settings.Single(s => s.Name == name).Value is { Length: > 0 } text ? double.Parse(text, CultureInfo.InvariantCulture) : null;
+    }
+
     private static void Table(Output output, IEnumerable<StoreStatus> stores) => output.Table(
         ["store", "address", "state", "last heartbeat", "regions", "leaders", "size", "labels"],
         stores.Select(s => new[]
@@ -149,7 +174,7 @@ internal static class StoreCommand
             Text(s.Store.Id), s.Store.Address, State(s), Silence(s), Text(s.Regions), Text(s.Leaders), Sizes.Text(s.RegionsSize), Labels(s),
         }));
 
-    private static void Details(Output output, StoreStatus store)
+    private static void Details(Output output, StoreStatus store, Policy policy)
     {
         output.Line($"store     {Text(store.Store.Id)}");
         output.Line($"address   {store.Store.Address}");
@@ -160,13 +185,15 @@ internal static class StoreCommand
         output.Line($"labels    {Labels(store)}");
         output.Line($"size      {Sizes.Text(store.RegionsSize)}");
         output.Line(string.Create(CultureInfo.InvariantCulture, $"scores    {store.LeaderScore:0.##} for leaders, {store.RegionScore:0.##} for regions"));
+        output.Line(string.Create(CultureInfo.InvariantCulture, $"weights   {policy.LeaderWeight} for leaders, {policy.RegionWeight} for regions"));
+        output.Line(string.Create(CultureInfo.InvariantCulture, $"limit     {policy.Limit} new replicas a minute"));
         if (store.Condition == StoreCondition.Removing && store.RemainingMillis > 0)
             output.Line($"removed   in about {Duration(TimeSpan.FromMilliseconds(store.RemainingMillis))}");
         if (store.WaitsFor.Length > 0)
             output.Line($"waits     {store.WaitsFor}");
     }
 
-    private static void Json(Output output, StoreStatus store) => output.JsonLine(json =>
+    private static void Json(Output output, StoreStatus store, Policy? policy = null) => output.JsonLine(json =>
     {
         json.WriteStartObject();
         json.WriteNumber("id", store.Store.Id);
@@ -180,6 +207,13 @@ internal static class StoreCommand
         json.WriteNumber("size", store.RegionsSize);
         json.WriteNumber("leaderScore", store.LeaderScore);
         json.WriteNumber("regionScore", store.RegionScore);
+        if (policy is not null)
+        {
+            json.WriteNumber("leaderWeight", policy.LeaderWeight);
+            json.WriteNumber("regionWeight", policy.RegionWeight);
+            json.WriteNumber("limit", policy.Limit);
+        }
+
         if (store.RemainingMillis > 0)
             json.WriteNumber("remainingMs", store.RemainingMillis);
         json.WriteStartObject("labels");
