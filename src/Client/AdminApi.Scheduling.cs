@@ -122,6 +122,9 @@ public sealed partial class AdminApi
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public ByteString RegionKeyOf(ReadOnlyMemory<byte> key) => Keys.ToRegionKey(RequestKey(Keys, key));
 
+    /// <summary>Reverses <see cref="RegionKeyOf"/>. A key of another keyspace begins with the prefix of that keyspace.</summary>
+    public byte[] KeyOf(ByteString regionKey) => Boundary(null, regionKey);
+
     /// <summary>Returns the settings that can be changed while the cluster runs: those of PD, or those of one store.</summary>
     /// <param name="storeId">0: the settings of PD.</param>
     /// <exception cref="ServerErrorException">There is no such store.</exception>

@@ -510,6 +510,32 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         }
     }
 
+    [Fact]
+    public async Task Schedulers_are_added_listed_and_removed()
+    {
+        var store = (await StoreIdsAsync())[^1];
+        var before = await NamesAsync();
+        Assert.Contains("balance-leader", before);
+        await SucceedsAsync("ctl", "scheduler", "add", "evict-leader", "--store", store);
+        Assert.Matches($"evict-leader of store {store} +running", (await RunAsync("ctl", "scheduler", "list")).Output);
+        await SucceedsAsync("ctl", "scheduler", "remove", "evict-leader", "--store", store);
+
+        await SucceedsAsync("ctl", "scheduler", "add", "scatter-range", "--start", "spread:", "--end", "spread;");
+        var range = (await JsonAsync("ctl", "scheduler", "list")).Single(s => s.GetProperty("name").GetString() == "scatter-range");
+        var (start, end) = (range.GetProperty("start").GetString()!, range.GetProperty("end").GetString()!);
+        Assert.Equal(("spread:", "spread;"), (start, end));
+        Assert.Contains("scatter-range from spread: to spread;", (await RunAsync("ctl", "scheduler", "list")).Output);
+        await SucceedsAsync("ctl", "scheduler", "remove", "scatter-range", "--start", start, "--end", end);
+
+        await FailsAsync(1, "there is no scheduler nonsense: use ", "ctl", "scheduler", "add", "nonsense");
+        await FailsAsync(1, "evict-leader needs a store", "ctl", "scheduler", "add", "evict-leader");
+        await FailsAsync(1, "there is no store 999999", "ctl", "scheduler", "add", "evict-leader", "--store", "999999");
+        await FailsAsync(1, "evict-leader was not added", "ctl", "scheduler", "remove", "evict-leader", "--store", store);
+        Assert.Equal(before, await NamesAsync());
+
+        async Task<List<string?>> NamesAsync() => [.. (await JsonAsync("ctl", "scheduler", "list")).Select(s => s.GetProperty("name").GetString())];
+    }
+
     private async Task<List<string>> StoreIdsAsync()
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);

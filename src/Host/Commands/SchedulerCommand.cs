@@ -38,7 +38,7 @@ internal static class SchedulerCommand
             if (output.Json)
             {
                 foreach (var status in found.Schedulers)
-                    Json(output, status, bytes => keys.Format(parsed, bytes));
+                    Json(output, status, Format);
                 return;
             }
 
@@ -46,10 +46,12 @@ internal static class SchedulerCommand
                 ["scheduler", "state", "operators", "last finding"],
                 found.Schedulers.Select(s => new[]
                 {
-                    Describe(s.Scheduler), s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
+                    Describe(s.Scheduler, Format), s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
                     s.RunningOperators.ToString(CultureInfo.InvariantCulture), s.Finding.Length == 0 ? "-" : s.Finding,
                 }));
             output.Message($"can be added: {string.Join(", ", found.Names.Except(found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name)))}");
+
+            string Format(ByteString regionKey) => keys.Format(parsed, admin.KeyOf(regionKey));
         }));
         return command;
     }
@@ -85,9 +87,12 @@ internal static class SchedulerCommand
         return command;
     }
 
-    private static string Describe(Scheduler scheduler) => scheduler.StoreId == 0 ? scheduler.Name : $"{scheduler.Name} of store {scheduler.StoreId}";
+    private static string Describe(Scheduler scheduler, Func<ByteString, string> format) => scheduler.Name
+        + (scheduler.StoreId == 0 ? "" : $" of store {scheduler.StoreId}")
+        + (scheduler.StartKey.IsEmpty ? "" : $" from {format(scheduler.StartKey)}")
+        + (scheduler.EndKey.IsEmpty ? "" : $" to {format(scheduler.EndKey)}");
 
-    private static void Json(Output output, SchedulerStatus status, RegionPrinter.KeyFormat format) => output.JsonLine(json =>
+    private static void Json(Output output, SchedulerStatus status, Func<ByteString, string> format) => output.JsonLine(json =>
     {
         json.WriteStartObject();
         json.WriteString("name", status.Scheduler.Name);
@@ -95,8 +100,8 @@ internal static class SchedulerCommand
             json.WriteNumber("store", status.Scheduler.StoreId);
         if (!status.Scheduler.StartKey.IsEmpty || !status.Scheduler.EndKey.IsEmpty)
         {
-            json.WriteString("start", format(status.Scheduler.StartKey.Span));
-            json.WriteString("end", format(status.Scheduler.EndKey.Span));
+            json.WriteString("start", format(status.Scheduler.StartKey));
+            json.WriteString("end", format(status.Scheduler.EndKey));
         }
 
         json.WriteNumber("pausedMs", status.PausedMillis);
