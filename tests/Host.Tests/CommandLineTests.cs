@@ -536,6 +536,37 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         async Task<List<string?>> NamesAsync() => [.. (await JsonAsync("ctl", "scheduler", "list")).Select(s => s.GetProperty("name").GetString())];
     }
 
+    [Fact]
+    public async Task Operators_are_added_and_cancelled()
+    {
+        var id = (await JsonAsync("ctl", "region", "split", "operated"))[^1].GetProperty("id").ToString();
+        var stores = await StoreIdsAsync();
+        await Eventually.TrueAsync(async () => (await RunAsync("ctl", "region", "scatter", id)).ExitCode == 0, "PD scatters the new region");
+        Assert.Contains(await JsonAsync("ctl", "operator", "list", "--region", id), o => o.GetProperty("reason").GetString() == "regions are scattered");
+        var begun = (await JsonAsync("ctl", "operator", "add", "scatter-region", id)).Single();
+        Assert.Equal((id, 3), (begun.GetProperty("region").ToString(), begun.GetProperty("stores").GetArrayLength()));
+
+        // A transfer may end before its cancellation arrives, so both are repeated until one is cancelled.
+        var round = 0;
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                var adding = RunAsync("ctl", "operator", "add", "transfer-leader", id, stores[round++ % stores.Count]);
+                var cancelled = await RunAsync("ctl", "operator", "cancel", id, "--json");
+                await adding;
+                return cancelled.Output.Contains("\"status\":\"cancel\"", StringComparison.Ordinal);
+            },
+            "an operator is cancelled");
+        Assert.Contains("an administrator has cancelled it", (await RunAsync("ctl", "operator", "list", "--region", id)).Output);
+
+        await FailsAsync(1, "region 999999 not found", "ctl", "region", "scatter", "999999");
+        await FailsAsync(1, "region 999999 not found", "ctl", "operator", "add", "transfer-leader", "999999", stores[0]);
+        await FailsAsync(1, $"already has a peer on store {stores[1]}", "ctl", "operator", "add", "transfer-peer", id, stores[0], stores[1]);
+        await FailsAsync(1, "store 999999 is not up", "ctl", "operator", "add", "transfer-peer", id, stores[0], "999999");
+        await FailsAsync(1, "region 999999, which doesn't exist", "ctl", "operator", "add", "merge-region", id, "999999");
+        await FailsAsync(1, "region 999999 has no running operator", "ctl", "operator", "cancel", "999999");
+    }
+
     private async Task<List<string>> StoreIdsAsync()
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
