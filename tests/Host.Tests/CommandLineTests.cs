@@ -567,6 +567,10 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         await FailsAsync(1, "region 999999 has no running operator", "ctl", "operator", "cancel", "999999");
     }
 
+    [Fact]
+    public async Task Playground_uses_a_setting_from_its_command_line() =>
+        Assert.Equal("63", (await JsonAsync("ctl", "config", "show"))[0].GetProperty("replica-schedule-limit").GetString());
+
     private async Task<List<string>> StoreIdsAsync()
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
@@ -896,7 +900,7 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         public string Management => _playground!.Management;
 
         public async Task InitializeAsync() =>
-            _playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
+            _playground = await PlaygroundProcess.StartAsync("--ephemeral --set tikv.pd.replica-schedule-limit=63", PlaygroundProcess.FreePortOffset());
 
         public async Task DisposeAsync() => await _playground!.DisposeAsync();
     }
