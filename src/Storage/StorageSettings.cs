@@ -29,7 +29,7 @@ public sealed record StorageSettings
 
     public int ReplayChunkEvents { get; init; } = 256;
 
-    public int SnapshotChunkBytes { get; init; } = 1 << 20;
+    public int SnapshotChunkBytes { get; init; } = 256 << 10;
 
     public TimeSpan CloseTimeout { get; init; } = TimeSpan.FromSeconds(30);
 }

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Snapshots;
 internal sealed class SnapshotRate(SnapshotSettings settings)
 {
     /// <summary>The most unused time that later chunks may make up for. Timers are often late by about this much.</summary>
-    private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(30);
 
     private readonly Lock _lock = new();
 

@@ -50,7 +50,7 @@ public static class SnapshotInstallation
             throw new InvalidOperationException($"the snapshot of region {regionId} at index {record.Snapshot.Index} is not complete");
 
         using var batch = engine.NewBatch();
-        batch.DeleteData(region);
+        DeleteRows(engine, region, batch);
         engine.Write(batch);
         engine.FailPoints.Hit(FailPoints.SnapshotCleared);
 
@@ -66,5 +66,21 @@ public static class SnapshotInstallation
         engine.Sync();
         engine.FailPoints.Hit(FailPoints.SnapshotNormal);
         staged.Delete();
+    }
+
+    /// <summary>
+    /// Deletes the region's range in the column families that have rows there. Usually none has. RocksDB would have to flush a needless deletion before
+    /// the ingestion, and then merge the ingested file with it.
+    /// </summary>
+    private static void DeleteRows(IDataEngine engine, Protocol.Metapb.Region region, IDataBatch batch)
+    {
+        using var snapshot = engine.NewSnapshot();
+        foreach (var family in ColumnFamilies.Of(region.Id))
+        {
+            using var cursor = snapshot.OpenCursor(family, region.StartKey.Span, region.EndKey.Span, fillCache: false);
+            cursor.SeekToFirst();
+            if (cursor.Valid)
+                batch.DeleteRange(family, region.StartKey.Span, region.EndKey.Span);
+        }
     }
 }
