@@ -140,7 +140,7 @@ public sealed partial record TikvSettings
             Link = new LinkSettings(Bytes(config, "link.batch-size"), Count(config, "link.max-waiting")),
             Peer = ReadPeer(region, raft, tick),
             Snapshot = new SnapshotSettings(
-                Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), Bytes(config, "snapshot.max-rate")),
+                Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), ReadSnapshotRate(config)),
             Gateway = new GatewaySettings(
                 Count(config, "gateway.max-requests"),
                 Bytes(config, "gateway.max-requests-size"),
@@ -247,6 +247,10 @@ public sealed partial record TikvSettings
         ReadBytesPerSecond = Bytes(region, "split-bytes"),
         ScanTimePerSecond = Positive(region, "split-scan-time"),
     };
+
+    /// <summary>Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores (bench/README.md).</summary>
+    private static int ReadSnapshotRate(Config config) =>
+        NotNegativeBytes(config, "snapshot.max-rate") is > 0 and var rate ? rate : Environment.ProcessorCount * (2 << 20);
 
     private static PeerConfig ReadPeer(Config region, Config raft, TimeSpan tick)
     {
