@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Keyspacepb;

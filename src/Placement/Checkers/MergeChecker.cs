@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Operators;
-using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Regions;
 

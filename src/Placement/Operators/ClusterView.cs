@@ -140,6 +140,18 @@ internal sealed class ClusterView(
 
     // ---- Placement rules
 
+    /// <summary>Returns whether the region may move or merge now. <see cref="WhyNotMovable"/> has the conditions.</summary>
+    public bool IsMovable(RegionInfo info) => WhyNotMovable(info).Length == 0;
+
+    public string WhyNotMovable(RegionInfo info) =>
+        info.Leader is not { } leader || !Stores.IsHeard(leader.StoreId, Now) ? "its leader has not reported"
+        : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
+        : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge ? $"region {merge.Goal.RegionId} merges into it"
+        : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
+        : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others && others != WantedLearners(info).Count ? "its peers are changing"
+        : info.Region.Peers.FirstOrDefault(p => Stores.MustBeLeft(p.StoreId, Now)) is { } left ? $"it has to leave store {left.StoreId}"
+        : "";
+
     public RegionRules RulesOf(Region region) => placement.Of(region);
 
     /// <summary>Returns whether PD splits regions at this region key, so that they must not merge across it.</summary>

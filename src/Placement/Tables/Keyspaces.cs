@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 
-namespace TiKvActors.Placement;
+namespace TiKvActors.Placement.Tables;
 
 /// <summary>
 /// The keyspaces of the cluster. They are never deleted, so ids and names are never reused. The states are those of TiKV's PD:
