@@ -104,6 +104,7 @@ internal sealed record StoreServices
     /// <summary>The host:port of the other stores, by store id.</summary>
     public ConcurrentDictionary<ulong, string> Addresses { get; } = new();
 
+    /// <summary>Rates the round trips from this store to the other stores.</summary>
     public NetworkScore Network { get; } = new();
 
     /// <summary>How slow the store's disk or its network is, whichever is worse: from 1 (good) to 100.</summary>

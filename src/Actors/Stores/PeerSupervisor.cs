@@ -237,7 +237,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         }
     }
 
-    /// <summary>Leaves a tick out while the peers are behind. It would only add heartbeats and elections to the work that they can't keep up with.</summary>
+    /// <summary>Sends a tick to the peers that need it. Skips the tick while the last one still waits, so that overload causes no elections.</summary>
     private void Tick()
     {
         var now = _services.Clock.Now;

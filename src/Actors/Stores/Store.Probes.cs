@@ -11,7 +11,7 @@ internal sealed partial class Store
         public static readonly NextProbes Instance = new();
     }
 
-    /// <summary>Gives several probes for each round of the score.</summary>
+    /// <summary>The time between two probes. The score changes every ten seconds, and needs several probes in that time.</summary>
     private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
     private void BeginProbes() => Timers.StartPeriodicTimer("probes", NextProbes.Instance, _probeInterval);

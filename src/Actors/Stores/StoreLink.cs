@@ -30,7 +30,7 @@ internal sealed class StoreLink : UntypedActor
         public static readonly WantsSafeTs Instance = new();
     }
 
-    /// <summary>Asks the other store for an answer at once. This store then gets an <see cref="ActorIdentity"/> with the ticks of the time as its id.</summary>
+    /// <summary>Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is <c>SentAt.Ticks</c>.</summary>
     public sealed record Probe(TimeSpan SentAt);
 
     private sealed class Flush

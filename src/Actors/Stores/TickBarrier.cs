@@ -3,8 +3,9 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Tells a store when its peers have got their turn after a tick. It runs on the peers' dispatcher and returns <see cref="Passed"/> to the sender, so
-/// it waits as long as a peer does. See "Idle regions hibernate" in docs/architecture.md.
+/// Tells a store that its last tick no longer waits in the peers' dispatcher. The store sends <see cref="Passed"/> after each tick. This actor runs on
+/// the same dispatcher, so it sends the message back only after the peers have started to run.
+/// See "Idle regions hibernate" in docs/architecture.md.
 /// </summary>
 internal sealed class TickBarrier : UntypedActor
 {

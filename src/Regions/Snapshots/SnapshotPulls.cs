@@ -6,8 +6,8 @@ namespace TiKvActors.Regions.Snapshots;
 /// <summary>
 /// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the region's staging folders and a new
 /// receiver first deletes them. A receiver whose peer has stopped is stopped as well. Until then, pulls by the peer's next incarnation fail, and the
-/// leader offers the snapshot again. Pulls beyond the limit wait for their turn: a leader would repeat its offer only after its patience has ended.
-/// Single-threaded, deterministic.
+/// leader offers the snapshot again. Pulls beyond the limit wait in a queue, because a leader offers a refused snapshot again only after
+/// the chunk timeout. Single-threaded, deterministic.
 /// </summary>
 /// <param name="patience">How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.</param>
 /// <param name="start">Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.</param>

@@ -140,7 +140,7 @@ internal sealed class HibernatedPeers<TPeer>(
         }
 
         SendSigns(now);
-        // A check looks at all peers. If checks are rare, the peers that they wake also share their messages to other stores.
+        // Check visits every hibernated peer, so it runs at most once in an election timeout.
         if (now >= _nextCheck && now - _checkedAt >= lossAfter)
             Check(now);
     }

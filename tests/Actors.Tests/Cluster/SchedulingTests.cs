@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using Akka.Actor;
+using TiKvActors.Actors.Stores;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 
@@ -27,6 +29,22 @@ public sealed class SchedulingTests
         await load.ProgressAsync(50);
         await load.StopAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();
+    }
+
+    /// <summary>A probe that is dated one second back looks like a slow round trip.</summary>
+    [Fact]
+    public async Task Slow_round_trips_to_another_store_raise_the_slow_score()
+    {
+        await using var cluster = await TestCluster.StartAsync(2);
+        var services = cluster.Node(1).Tikv.Node!.Services!;
+        await Eventually.TrueAsync(
+            () =>
+            {
+                foreach (var link in services.Links.Values)
+                    link.Tell(new StoreLink.Probe(services.Clock.Now - TimeSpan.FromSeconds(1)));
+                return services.Health.SlowScore > 1;
+            },
+            "the slow score rises");
     }
 
     [Theory]
