@@ -300,9 +300,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         services.Measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
         {
             var engine = services.Engines.Data;
-            // Without the kind of keys, a split could separate the versions of a transactional key. A search without a result is repeated later.
+            // Without the kind of keys, a split could separate the versions of a transactional key. The search is repeated later.
             if (!isSearch || !services.KnowsKeyKind)
-                return new RegionMeasured(region.RegionEpoch.Version, engine.EstimateSize(region.StartKey.Span, region.EndKey.Span), isSearch, []);
+                return new RegionMeasured(region.RegionEpoch.Version, engine.EstimateSize(region.StartKey.Span, region.EndKey.Span), IsExact: false, []);
             using var snapshot = engine.NewSnapshot();
             return SplitKeySearch.Run(snapshot, region, services.PeerConfig.Split, services.IsTransactional);
         }));

@@ -33,6 +33,7 @@ internal sealed partial class Peer
     /// <summary>Whether this peer has asked its followers to hibernate, and has not woken them since.</summary>
     private bool _hasAsked;
 
+    private bool _isKeptAwake;
     private ulong _questionNumber;
     private readonly HashSet<ulong> _agreed = [];
 
@@ -47,6 +48,14 @@ internal sealed partial class Peer
         Wake(now, callLeader: true);
         if (Leader?.StoreId == lostStoreId)
             _raft.MissLeader();
+    }
+
+    /// <summary>Keeps this leader from hibernating while its shell needs ticks to repeat a split, and wakes it if it hibernates already.</summary>
+    public void KeepAwake(bool isNeeded, TimeSpan now)
+    {
+        _isKeptAwake = isNeeded;
+        if (isNeeded)
+            Wake(now, callLeader: false);
     }
 
     private void TickHibernation()
@@ -89,7 +98,8 @@ internal sealed partial class Peer
     /// <summary>True if no request waits here and nothing is left to do.</summary>
     private bool IsIdle =>
         IsInitialized && State == PeerState.Normal && !_handsOver && AppliedIndex == _raft.LastIndex && _pulling is null && MergeToStore == 0
-        && Scheduler.IsIdle && _proposals.Count == 0 && _pendingWrites == 0 && _pendingReads == 0 && _splitsWithoutIds + _mergesToCheck == 0;
+        && Scheduler.IsIdle && _proposals.Count == 0 && _pendingWrites == 0 && _pendingReads == 0 && _splitsWithoutIds + _mergesToCheck == 0
+        && !_isKeptAwake;
 
     private void Ask()
     {

@@ -241,6 +241,7 @@ internal sealed partial class PeerShell
                 break;
         }
 
+        _peer.KeepAwake(_peer.IsLeader && _size.IsSplitDue, _host.Now);
         _peer.TellProgress();
         ReportSleep();
         PumpLater();

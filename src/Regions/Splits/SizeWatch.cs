@@ -36,7 +36,7 @@ internal sealed class SizeWatch(SplitSettings settings)
     private RangeSize _grownAtSearch;
     private bool _isKnown;
     private bool _hasSearched;
-    private bool _isMeasuring;
+    private Measurement _running;
     private bool _hasChanged;
     private TimeSpan _measuredAt;
     private TimeSpan _searchAgainAt;
@@ -47,11 +47,18 @@ internal sealed class SizeWatch(SplitSettings settings)
 
     public bool IsKnown => _isKnown;
 
+    /// <summary>Whether the region is too large, and no search has shown since that it needs no split or cannot be split.</summary>
+    public bool IsSplitDue =>
+        IsTooLarge(_size)
+        && (!_hasSearched || IsTooLarge(new RangeSize(
+            SearchesPerSize * (_grown.Bytes - _grownAtSearch.Bytes), SearchesPerSize * (_grown.Rows - _grownAtSearch.Rows))));
+
     /// <summary>Forgets the size: the peer has become the leader, or the region's range may have changed.</summary>
     public void Reset()
     {
         _size = default;
-        _isKnown = _hasSearched = _isMeasuring = false;
+        _isKnown = _hasSearched = false;
+        _running = Measurement.None;
         _searchAgainAt = default;
         _retryPause = _minRetryPause;
     }
@@ -68,33 +75,28 @@ internal sealed class SizeWatch(SplitSettings settings)
     /// <summary>Returns the measurement to begin now. <see cref="Measured"/> follows.</summary>
     public Measurement Next(TimeSpan now)
     {
-        if (_isMeasuring)
+        if (_running != Measurement.None)
             return Measurement.None;
-        var next = !_isKnown ? Measurement.Estimate
-            : MustSearch(now) ? Measurement.Search
+        _running = !_isKnown ? Measurement.Estimate
+            : IsSplitDue && now >= _searchAgainAt ? Measurement.Search
             : _hasChanged && now - _measuredAt >= _estimateInterval ? Measurement.Estimate
             : Measurement.None;
-        if (next != Measurement.None)
+        if (_running != Measurement.None)
         {
-            _isMeasuring = true;
             _hasChanged = false;
             _measuredAt = now;
             _grownAtMeasurement = _grown;
         }
 
-        return next;
+        return _running;
     }
-
-    private bool MustSearch(TimeSpan now) =>
-        IsTooLarge(_size) && now >= _searchAgainAt
-        && (!_hasSearched || IsTooLarge(new RangeSize(
-            SearchesPerSize * (_grown.Bytes - _grownAtSearch.Bytes), SearchesPerSize * (_grown.Rows - _grownAtSearch.Rows))));
 
     private bool IsTooLarge(RangeSize size) => size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
 
     public void Measured(RegionMeasured result, TimeSpan now)
     {
-        _isMeasuring = false;
+        var wasSearch = _running == Measurement.Search;
+        _running = Measurement.None;
         var grownSince = new RangeSize(_grown.Bytes - _grownAtMeasurement.Bytes, _grown.Rows - _grownAtMeasurement.Rows);
         var size = result.Size + grownSince;
         // An estimate counts overwritten rows, too, until RocksDB has removed them. So it never raises a size that is known.
@@ -102,13 +104,13 @@ internal sealed class SizeWatch(SplitSettings settings)
             ? new RangeSize(Math.Min(_size.Bytes, size.Bytes), Math.Min(_size.Rows, size.Rows))
             : size;
         _isKnown = true;
-        if (!result.IsExact)
+        if (!wasSearch)
             return;
-        _hasSearched = result.SplitKeys.Count == 0;
+        _hasSearched = result is { IsExact: true, SplitKeys.Count: 0 };
         _grownAtSearch = _grownAtMeasurement;
         if (_hasSearched)
             return;
-        // The region is split now, which calls Reset. If that fails, the search has to be repeated.
+        // A split calls Reset. If the split fails, or the store could only estimate the size, the search has to be repeated.
         _searchAgainAt = now + _retryPause;
         _retryPause = _retryPause * 2 < _maxRetryPause ? _retryPause * 2 : _maxRetryPause;
     }

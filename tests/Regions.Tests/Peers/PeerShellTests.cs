@@ -25,14 +25,15 @@ public sealed class PeerShellTests : IDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("regions-tests-");
     private readonly StoreEngines _engines;
+    private readonly PeerStart _start;
     private readonly Host _host;
 
     public PeerShellTests()
     {
         _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
         var state = new RegionLocalState { State = PeerState.Normal, Region = Host.Region };
-        _host = new Host(
-            _engines.Data, new PeerStart(1, Host.Region.Peers[0], state, RegionState.InitialApplyState(), Campaign: true));
+        _start = new PeerStart(1, Host.Region.Peers[0], state, RegionState.InitialApplyState(), Campaign: true);
+        _host = new Host(_engines.Data, _start);
     }
 
     public void Dispose()
@@ -146,6 +147,41 @@ public sealed class PeerShellTests : IDisposable
         Assert.Equal((2u, SplitReason.Size), (asked.SplitCount, asked.Reason));
     }
 
+    /// <summary>The pauses between the attempts soon exceed the time after which an idle region hibernates.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Region_that_is_too_large_stays_awake_and_repeats_its_split(bool findsKeys)
+    {
+        var size = new RangeSize(100 << 20, 100);
+        var refusal = new AskBatchSplitResponse { Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } } };
+        var host = HibernatingHost();
+        host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
+        for (var searches = 1; searches <= 5; searches++)
+        {
+            Assert.Equal(searches, host.Measurements.Count(isSearch => isSearch));
+            host.Shell.Receive(new RegionMeasured(1, size, IsExact: findsKeys, findsKeys ? [Requests.Bytes("h")] : []));
+            host.Pump();
+            host.Shell.Receive(refusal);
+            host.TickFor(TimeSpan.FromSeconds(20));
+            Assert.False(host.IsAsleep);
+        }
+    }
+
+    [Fact]
+    public void Region_wakes_for_a_late_measurement_and_hibernates_again_if_it_cannot_be_split()
+    {
+        var size = new RangeSize(100 << 20, 1);
+        var host = HibernatingHost();
+        host.TickFor(TimeSpan.FromSeconds(5));
+        Assert.True(host.IsAsleep);
+        host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
+        Assert.False(host.IsAsleep);
+        host.Shell.Receive(new RegionMeasured(1, size, IsExact: true, []));
+        host.TickFor(TimeSpan.FromSeconds(5));
+        Assert.True(host.IsAsleep);
+    }
+
     /// <summary>The known size lacks the rows of the merged region, and the result of an earlier measurement is ignored.</summary>
     [Theory]
     [InlineData(true)]
@@ -190,6 +226,8 @@ public sealed class PeerShellTests : IDisposable
         Assert.Null(Assert.Single(_host.Heartbeats).Statistics);
     }
 
+    private Host HibernatingHost() => new(_engines.Data, _start, hibernateAfterTicks: 20);
+
     private sealed class Decisions : List<RaftEvent>, IRegionEvents
     {
         public void RaftDecided(ulong regionId, ulong peerId, RaftEvent decision) => Add(decision);
@@ -208,9 +246,10 @@ public sealed class PeerShellTests : IDisposable
         private readonly List<Action> _later = [];
         private ulong _handedOut;
 
-        public Host(IDataEngine engine, PeerStart start)
+        public Host(IDataEngine engine, PeerStart start, int hibernateAfterTicks = 0)
         {
             Engine = engine;
+            Config = new() { StoreId = 1, Raft = new RaftConfig { Id = 1 }, ProposedWrites = new(100), HibernateAfterTicks = hibernateAfterTicks };
             Shell = new PeerShell(this, start);
             Shell.Start();
             Pump();
@@ -223,6 +262,8 @@ public sealed class PeerShellTests : IDisposable
         public bool HoldsApplication { get; set; }
 
         public bool IsPurging { get; private set; }
+
+        public bool IsAsleep { get; private set; }
 
         public bool IsStopped { get; private set; }
 
@@ -261,11 +302,17 @@ public sealed class PeerShellTests : IDisposable
             Pump();
         }
 
+        public void TickFor(TimeSpan time)
+        {
+            for (var end = Now + time; Now < end;)
+                TickAfter(TimeSpan.FromMilliseconds(100));
+        }
+
         public TimeSpan Now { get; private set; } = TimeSpan.FromSeconds(10);
 
         public Random NewRandom() => new(1);
 
-        public PeerConfig Config { get; } = new() { StoreId = 1, Raft = new RaftConfig { Id = 1 }, ProposedWrites = new(100) };
+        public PeerConfig Config { get; }
 
         public StoreSettings Settings { get; } = new(
             TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(1), 1, 1, 1, 1,
@@ -342,9 +389,9 @@ public sealed class PeerShellTests : IDisposable
 
         public void RegionMerged(Region source, ulong preparedAt) => throw new NotSupportedException();
 
-        public void Slept(Hibernation hibernation) => throw new NotSupportedException();
+        public void Slept(Hibernation hibernation) => IsAsleep = true;
 
-        public void Woke() => throw new NotSupportedException();
+        public void Woke() => IsAsleep = false;
 
         public void MakeSnapshot(SnapshotRequest request) => throw new NotSupportedException();
 
