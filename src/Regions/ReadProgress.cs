@@ -23,9 +23,11 @@ internal sealed class ReadProgress(MetaPeer self)
     // Read states whose index is not applied here yet: the oldest one, so that a peer that is always behind makes progress too, and the newest one.
     private ReadState? _next;
     private ReadState? _newest;
-    private bool _isAsked;
 
     public MetaPeer Self => self;
+
+    /// <summary>The table of the peer's store. Set once, before other threads know this object.</summary>
+    public ReadProgressTable? Table { private get; set; }
 
     /// <summary>The peer's safe timestamp; 0 if it serves no stale reads yet.</summary>
     public ulong SafeTs
@@ -38,22 +40,7 @@ internal sealed class ReadProgress(MetaPeer self)
     }
 
     /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>
-    public void Ask()
-    {
-        lock (_gate)
-            _isAsked = true;
-    }
-
-    /// <returns>True if <see cref="Ask"/> was called since the last call of this method.</returns>
-    public bool TakeAsked()
-    {
-        lock (_gate)
-        {
-            var isAsked = _isAsked;
-            _isAsked = false;
-            return isAsked;
-        }
-    }
+    public void Ask() => Table?.Ask();
 
     /// <summary>Stores the peer's current view of the region. The peer calls this before any message leaves that depends on it.</summary>
     public void Tell(Region region, ulong term, ulong leaderId, ulong appliedIndex)
@@ -130,6 +117,7 @@ internal sealed class ReadProgress(MetaPeer self)
 internal sealed class ReadProgressTable
 {
     private readonly ConcurrentDictionary<ulong, ReadProgress> _byRegion = new();
+    private bool _isAsked;
 
     /// <summary>The progress by region id, in ascending order.</summary>
     public IEnumerable<KeyValuePair<ulong, ReadProgress>> All => _byRegion.ToArray().OrderBy(p => p.Key);
@@ -137,16 +125,17 @@ internal sealed class ReadProgressTable
     /// <summary>The ids of the stores that lead the regions, in ascending order. 0 stands for unknown leaders.</summary>
     public IEnumerable<ulong> LeaderStores => _byRegion.Select(p => p.Value.LeaderStoreId).Distinct().Order();
 
-    /// <summary>Returns whether a client has asked for any peer's safe timestamp since the last call.</summary>
-    public bool TakeAsked()
-    {
-        var isAsked = false;
-        foreach (var (_, progress) in _byRegion)
-            isAsked |= progress.TakeAsked();
-        return isAsked;
-    }
+    /// <summary>Notes that a client wants to read at a safe timestamp.</summary>
+    public void Ask() => Volatile.Write(ref _isAsked, true);
 
-    public void Add(ulong regionId, ReadProgress progress) => _byRegion[regionId] = progress;
+    /// <summary>Returns whether <see cref="Ask"/> was called since the last call of this method.</summary>
+    public bool TakeAsked() => Interlocked.Exchange(ref _isAsked, false);
+
+    public void Add(ulong regionId, ReadProgress progress)
+    {
+        progress.Table = this;
+        _byRegion[regionId] = progress;
+    }
 
     public void Remove(ulong regionId, ReadProgress progress) => _byRegion.TryRemove(new KeyValuePair<ulong, ReadProgress>(regionId, progress));
 

@@ -26,7 +26,7 @@ internal enum WakeReason
 /// together. Doesn't depend on an Akka cluster. Single-threaded, deterministic.
 /// </summary>
 /// <param name="lossAfter">How long another store may be silent before the peers that depend on it are woken.</param>
-/// <param name="checkAfter">A peer is woken after one to two times this.</param>
+/// <param name="checkAfter">A peer is woken after one to about two times this.</param>
 /// <param name="wake">
 /// Wakes a peer. The last argument is the id of the lost store, or 0 if none was lost. May be called again for the same peer until <see cref="Woke"/>
 /// is called.
@@ -66,6 +66,12 @@ internal sealed class HibernatedPeers<TPeer>(
 
     /// <summary>After one to two times this, in the same units, a leader looks for a member that was absent when it fell asleep.</summary>
     private const int CheckForAbsent = 30;
+
+    /// <summary>
+    /// The shortest time between two searches for peers that are due for their check. A search visits every hibernated peer. The peers that it wakes
+    /// share their messages to other stores.
+    /// </summary>
+    private readonly TimeSpan _checkPause = checkAfter / 20 > lossAfter ? checkAfter / 20 : lossAfter;
 
     private readonly Dictionary<TPeer, Sleeper> _sleepers = [];
     private readonly SortedDictionary<ulong, Neighbour> _neighbours = [];
@@ -140,8 +146,7 @@ internal sealed class HibernatedPeers<TPeer>(
         }
 
         SendSigns(now);
-        // Check visits every hibernated peer, so it runs at most once in an election timeout.
-        if (now >= _nextCheck && now - _checkedAt >= lossAfter)
+        if (now >= _nextCheck && now - _checkedAt >= _checkPause)
             Check(now);
     }
 

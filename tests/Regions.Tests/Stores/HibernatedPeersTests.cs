@@ -132,9 +132,24 @@ public sealed class HibernatedPeersTests
         Assert.Empty(_woken);
         Pass(6, hear: [2]);
         Assert.InRange(_woken.Count, 1, 30);
-        Pass(56, hear: [2]);
+        Pass(59, hear: [2]);
         Assert.Equal(100, _woken.Select(w => w.Split(' ')[0]).Distinct().Count());
         Assert.All(_woken, w => Assert.EndsWith("Check 0", w));
+    }
+
+    [Fact]
+    public void Peers_are_woken_for_their_checks_in_about_twenty_groups()
+    {
+        for (var i = 0; i < 1_000; i++)
+            Sleep($"p{i}", (ulong)i, 2);
+        var counts = new HashSet<int>();
+        for (var second = 0; second < 120; second++)
+        {
+            Pass(1, hear: [2]);
+            counts.Add(_woken.Count);
+        }
+
+        Assert.InRange(counts.Count, 18, 22);
     }
 
     [Fact]
