@@ -78,8 +78,11 @@ internal sealed class NodeConnections : IExtension
         /// </summary>
         private const int MaxUnreachable = 1024;
 
+        /// <summary>One failed attempt is normal when nodes start together, so only the second one in a row is logged.</summary>
+        private const int FailuresToLog = 2;
+
         private readonly ILoggingAdapter _log = Context.GetLogger();
-        private readonly HashSet<Address> _unreachable = [];
+        private readonly Dictionary<Address, long> _failures = [];
 
         protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(AssociationEvent));
 
@@ -91,7 +94,7 @@ internal sealed class NodeConnections : IExtension
             {
                 case AssociatedEvent associated:
                     connections.Found(Show(associated.RemoteAddress));
-                    if (_unreachable.Remove(associated.RemoteAddress))
+                    if (_failures.Remove(associated.RemoteAddress, out var before) && before >= FailuresToLog)
                         _log.NodeReached(Show(associated.RemoteAddress));
                     break;
                 case DisassociatedEvent ended:
@@ -99,10 +102,11 @@ internal sealed class NodeConnections : IExtension
                     break;
                 case AssociationErrorEvent { IsInbound: false } error:
                     connections.Lost(Show(error.RemoteAddress));
-                    if (_unreachable.Count == MaxUnreachable)
-                        _unreachable.Clear();
+                    if (_failures.Count == MaxUnreachable)
+                        _failures.Clear();
+                    var failures = _failures[error.RemoteAddress] = _failures.GetValueOrDefault(error.RemoteAddress) + 1;
                     // During its own shutdown, the node doesn't report others that stop at the same time.
-                    if (_unreachable.Add(error.RemoteAddress) && CoordinatedShutdown.Get(Context.System).ShutdownReason is null)
+                    if (failures == FailuresToLog && CoordinatedShutdown.Get(Context.System).ShutdownReason is null)
                         _log.NodeUnreachable(Show(error.RemoteAddress), error.Cause.GetBaseException().Message);
                     break;
             }

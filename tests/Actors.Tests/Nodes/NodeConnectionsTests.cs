@@ -27,13 +27,15 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
     public async Task Unreachable_node_is_logged_once_until_it_is_reached_again()
     {
         await IsSubscribedAsync();
-        for (var i = 0; i < 3; i++)
-            Publish(Error(_there, "Connection refused"));
-        Publish(Error(Address.Parse("akka.tcp://tikv@127.0.0.1:3"), "No route to host"));
+        Fail(_there, "Connection refused", times: 4);
+        Fail(Address.Parse("akka.tcp://tikv@127.0.0.1:3"), "No route to host");
+        // This node starts a moment later than the others.
+        Fail(Address.Parse("akka.tcp://tikv@127.0.0.1:4"), "Connection refused", times: 1);
         // An error of an inbound connection is not logged: the other node opened it.
-        Publish(new AssociationErrorEvent(new InvalidOperationException("reset"), _here, _here, inbound: true, LogLevel.WarningLevel));
+        for (var i = 0; i < 2; i++)
+            Publish(new AssociationErrorEvent(new InvalidOperationException("reset"), _here, _here, inbound: true, LogLevel.WarningLevel));
         Publish(new AssociatedEvent(_here, _there, inbound: false));
-        Publish(Error(_there, "Connection reset"));
+        Fail(_there, "Connection reset");
         await IsSubscribedAsync();
         await Eventually.TrueAsync(() => _log.Lines.Count == 3, () => string.Join('\n', _log.Lines));
         Assert.Equal(
@@ -52,7 +54,7 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
         var hold = new TaskCompletionSource<Done>();
         shutdown.AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "hold", () => hold.Task);
         var end = shutdown.Run(CoordinatedShutdown.ActorSystemTerminateReason.Instance);
-        Publish(Error(_there, "Connection refused"));
+        Fail(_there, "Connection refused");
         await IsSubscribedAsync();
         _system.Log.Warning("later");
         await Eventually.TrueAsync(() => _log.Lines.Count > 0, "the later warning is there");
@@ -82,6 +84,12 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
 
     private static AssociationErrorEvent Error(Address to, string why) =>
         new(new InvalidOperationException(why), _here, to, inbound: false, LogLevel.WarningLevel);
+
+    private void Fail(Address to, string why, int times = 2)
+    {
+        for (var i = 0; i < times; i++)
+            Publish(Error(to, why));
+    }
 
     private void Publish(RemotingLifecycleEvent e) => _system.EventStream.Publish(e);
 
