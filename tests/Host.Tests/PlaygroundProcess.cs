@@ -19,15 +19,18 @@ internal sealed class PlaygroundProcess : TkvProcess
     private static readonly int[] _firstPorts = [FirstActorPort, FirstPdPort, 20160, 20180, FirstManagementPort];
 
     /// <summary>
-    /// Test classes run in parallel, and so do the test projects that use this class. Each call therefore takes other ports. All of them are below the
-    /// range from which the system chooses ports for outgoing connections.
+    /// The offsets of this test project. Projects run at the same time, and a stopped node must find its ports free when it returns. So no two
+    /// projects share an offset, and <c>tkv bench</c> uses those from 5,000. All ports are below those of Actors.Tests, and below the range from which the
+    /// system chooses ports for outgoing connections.
     /// </summary>
-    private static int _lastOffset = Environment.ProcessId % 100 * Step + typeof(PlaygroundProcess).Assembly.GetName().Name switch
+    private static readonly (int First, int Count) _offsets = typeof(PlaygroundProcess).Assembly.GetName().Name switch
     {
-        "Conformance" => 8_000,
-        "Faults" => 5_000,
-        _ => 3_000,
+        "Conformance" => (4_445, 18),
+        "Faults" => (3_485, 32),
+        _ => (1_085, 80),
     };
+
+    private static int _taken = Environment.ProcessId;
 
     private PlaygroundProcess(string arguments, int portOffset, IReadOnlyDictionary<string, string>? environment)
         : base($"playground --port-offset {portOffset} {arguments}", environment) =>
@@ -53,9 +56,9 @@ internal sealed class PlaygroundProcess : TkvProcess
     /// <summary>Returns an offset with which all ports of three playground stores are free.</summary>
     public static int FreePortOffset()
     {
-        while (true)
+        for (var attempt = 0; attempt < _offsets.Count; attempt++)
         {
-            var offset = Interlocked.Add(ref _lastOffset, Step);
+            var offset = _offsets.First + (Interlocked.Increment(ref _taken) % _offsets.Count * Step);
             try
             {
                 foreach (var port in _firstPorts)
@@ -74,6 +77,8 @@ internal sealed class PlaygroundProcess : TkvProcess
                 // A port is in use: try the next offset.
             }
         }
+
+        throw new InvalidOperationException("all ports of this test project are in use");
     }
 
     /// <returns>The playground, once it serves clients.</returns>

@@ -11,7 +11,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// <summary>A cluster in one process. Nodes are numbered from 1, and node 1 runs PD.</summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
-    private static int _lastPort = Random.Shared.Next(4_000);
+    private static int _lastPort = Random.Shared.Next(2_600);
 
     private readonly string _directory;
     private readonly ActorSystem _clientSystem;
@@ -142,12 +142,12 @@ internal sealed class TestCluster : IAsyncDisposable
         $"tikv.meta.members = [{string.Join(", ", ports.Select((port, i) => $"\"{i + 1}@127.0.0.1:{port}\""))}]";
 
     /// <summary>
-    /// Returns ports that no other call gets. None is in the range from which the system takes ports for outgoing connections: a port must still be
-    /// free when a stopped node returns to it.
+    /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from which the system takes ports for
+    /// outgoing connections: a port must still be free when a stopped node returns to it.
     /// </summary>
     public static List<int> FreePorts(int count)
     {
-        const int first = 28_500, ports = 4_000;
+        const int first = 30_100, ports = 2_600;
         var free = new List<int>();
         while (free.Count < count)
         {
