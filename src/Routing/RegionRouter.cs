@@ -8,8 +8,6 @@ namespace TiKvActors.Routing;
 /// <summary>
 /// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Tries again where it is safe. Thread-safe.
 /// </summary>
-[System.Diagnostics.CodeAnalysis.SuppressMessage(
-    "Design", "CA1001", Justification = "A SemaphoreSlim without wait handle holds nothing, and late calls may still use it.")]
 internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport transport, CallEnvironment environment)
 {
     /// <summary>A key greater than every key and boundary. It is used to ask PD for the last region.</summary>
@@ -17,7 +15,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         ByteString.CopyFrom(Enumerable.Repeat((byte)0xFF, Protocol.RequestLimits.MaxKeyBytes + 1).ToArray());
 
     private readonly StoreTable _stores = new(pd, environment);
-    private readonly SemaphoreSlim _loading = new(1);
+    private readonly LoadGate _loads = new(environment);
 
     public RegionCache Cache { get; } = new();
 
@@ -224,39 +222,15 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         _ => environment.Limits.AttemptTimeout,
     };
 
-    /// <summary>Loads regions from PD. Only one load runs at a time, because callers that wait for it usually find their region loaded, too.</summary>
+    /// <summary>Loads regions from PD until one of them is the wanted one.</summary>
     private async ValueTask<CachedRegion> LoadAsync(Call call, Func<CachedRegion?> find, Func<Task<CachedRegion?>> ask)
     {
         while (true)
         {
-            call.ThrowIfOver();
-            if (!await EnterAsync(call).ConfigureAwait(false))
-                continue;
-            try
-            {
-                if ((find() ?? await ask().ConfigureAwait(false)) is { } region)
-                    return region;
-            }
-            finally
-            {
-                _loading.Release();
-            }
+            if (await _loads.FindOrAskAsync(call, find, ask).ConfigureAwait(false) is { } region)
+                return region;
             call.Failed(Problem.Other, "PD knows no region for this key yet");
             await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
-        }
-    }
-
-    private async Task<bool> EnterAsync(Call call)
-    {
-        using var attempt = call.StartAttempt(environment.Limits.PdAttemptTimeout);
-        try
-        {
-            await _loading.WaitAsync(attempt.Token).ConfigureAwait(false);
-            return true;
-        }
-        catch (OperationCanceledException)
-        {
-            return false;       // the caller's loop finds out whether the call is over
         }
     }
 

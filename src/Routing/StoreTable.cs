@@ -13,11 +13,12 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 
     /// <summary>The times when stores last did not answer.</summary>
     private readonly ConcurrentDictionary<ulong, long> _silences = new();
+    private readonly LoadGate _loads = new(environment);
     private int _refreshing;
 
     /// <returns>The address of the store; null if PD does not know the store, or no longer.</returns>
     public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) =>
-        _addresses.TryGetValue(storeId, out var known) ? new(known) : LoadAsync(call, storeId);
+        _addresses.TryGetValue(storeId, out var known) ? new(known) : new(LoadInTurnAsync(call, storeId));
 
     /// <summary>Forgets a store's address, because another store answers there. The client asks PD before it sends anything to the store again.</summary>
     public void Drop(ulong storeId) => _addresses.TryRemove(storeId, out _);
@@ -37,7 +38,10 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
     public bool IsSilent(ulong storeId) =>
         _silences.TryGetValue(storeId, out var since) && environment.Time.GetElapsedTime(since) < SilentFor;
 
-    private async ValueTask<string?> LoadAsync(Call call, ulong storeId)
+    private Task<string?> LoadInTurnAsync(Call call, ulong storeId) =>
+        _loads.FindOrAskAsync(call, () => _addresses.GetValueOrDefault(storeId), () => LoadAsync(call, storeId));
+
+    private async Task<string?> LoadAsync(Call call, ulong storeId)
     {
         var response = await pd.AskAsync<GetAllStoresResponse>(call, () => new GetAllStoresRequest { ExcludeTombstoneStores = true })
             .ConfigureAwait(false);

@@ -44,6 +44,27 @@ public class RawApiFailureTests
     }
 
     [Fact]
+    public async Task First_calls_of_a_client_share_one_request_for_the_addresses_of_the_stores()
+    {
+        await using var tikv = await _cluster.ConnectAsync();
+        var (requests, answer) = (0, new TaskCompletionSource());
+        _cluster.OnPd = async (_, request, _) =>
+        {
+            if (request is Protocol.Pdpb.GetAllStoresRequest)
+            {
+                Interlocked.Increment(ref requests);
+                await answer.Task;
+            }
+
+            return null;
+        };
+        var puts = Enumerable.Range(0, 100).Select(_ => tikv.Raw.PutAsync(K, K)).ToList();
+        answer.SetResult();
+        await Task.WhenAll(puts);
+        Assert.Equal(1, requests);
+    }
+
+    [Fact]
     public async Task A_new_leader_is_found()
     {
         await using var tikv = await _cluster.ConnectAsync();
