@@ -86,7 +86,8 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
         if (foreign.Count > same + expected + open)
             return new IdentityDecision(IdentityVerdict.Refused, WhyRefused(own, foreign[0]));
         // If no node of its own cluster answers, a group member may found a cluster only if most of the configured nodes can belong to its group.
-        var vouched = blank + expected + (listed.Contains(self) ? 1 : 0);
+        // New nodes count only if this node is in the list. Otherwise they are about to found a group without it.
+        var vouched = expected + (listed.Contains(self) ? 1 + blank : 0);
         return same > 0 || (isMember && 2 * vouched > listed.Count)
             ? new IdentityDecision(IdentityVerdict.Confirmed)
             : new IdentityDecision(

@@ -50,6 +50,10 @@ public sealed class IdentityCheckTests
         Assert.Equal(IdentityVerdict.Confirmed, Decide(Ours, "a", ["a"], ("b", New)).Verdict);
 
     [Fact]
+    public void Member_of_a_group_of_its_own_waits_while_the_configured_nodes_found_a_group_without_it() =>
+        Assert.Equal(IdentityVerdict.Waits, Decide(Ours, "x", ["x"], ("a", New), ("b", New), ("c", New)).Verdict);
+
+    [Fact]
     public void Member_starts_although_the_other_members_are_down() =>
         Assert.Equal(IdentityVerdict.Confirmed, Decide(Ours, "a", ["a", "b", "c"]).Verdict);
 
