@@ -14,6 +14,7 @@ public class ErrorLogTests
         var response = new Pipe().Writer;
         response.Complete();
         Log(Assert.Throws<InvalidOperationException>(() => response.GetMemory()));
+        Log(new InvalidOperationException("Invalid ordering of calling StartAsync or CompleteAsync and Advance."));
         Log(new IOException("the client has closed the connection"));
         Assert.Empty(_reports);
 

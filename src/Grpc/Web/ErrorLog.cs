@@ -6,6 +6,10 @@ namespace TiKvActors.Grpc.Web;
 /// <param name="report">Called on any thread.</param>
 internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvider, ILogger
 {
+    /// <summary>How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of their own.</summary>
+    private static readonly string[] _endedAnswers =
+        ["Invalid ordering of calling StartAsync or CompleteAsync and Advance", "Writing is not allowed after writer was completed"];
+
     public ILogger CreateLogger(string categoryName) => this;
 
     public IDisposable? BeginScope<TState>(TState state)
@@ -25,5 +29,6 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     }
 
     /// <summary>The call was reset, or its deadline passed, while its answer was being written.</summary>
-    private static bool IsOfEndedCall(Exception? exception) => exception is InvalidOperationException { Source: "System.IO.Pipelines" };
+    private static bool IsOfEndedCall(Exception? exception) => exception is InvalidOperationException
+        && (exception.Source == "System.IO.Pipelines" || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal)));
 }
