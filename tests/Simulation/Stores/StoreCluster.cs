@@ -71,7 +71,7 @@ internal sealed class StoreCluster
             UndeterminedAfterTicks = world.Pick([3, 30]),
             HibernateAfterTicks = world.Pick([0, 1, 1, 2, 6]),
             MaxReadAhead = Timeout / 10,
-            Split = new SplitSettings { Bytes = profile.SplitBytes },
+            Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Bytes = profile.SplitBytes },
             MergePatienceTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
         };
         for (var id = 1ul; id <= (ulong)stores; id++)
