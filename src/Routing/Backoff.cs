@@ -37,22 +37,22 @@ internal sealed class Backoff(Func<double> random)
     /// <param name="atLeast">The minimum pause, for which the server has asked.</param>
     public TimeSpan Next(BackoffKind kind, TimeSpan atLeast = default)
     {
-        var (first, cap) = Curve(kind);
-        var full = Math.Min(cap, first * Math.Pow(2, Math.Min(_steps[(int)kind]++, 30)));
+        var (first, growth, cap) = Curve(kind);
+        var full = Math.Min(cap, first * Math.Pow(growth, Math.Min(_steps[(int)kind]++, 30)));
         var pause = TimeSpan.FromMilliseconds(full / 2 + full / 2 * random());
         return pause > atLeast ? pause : atLeast;
     }
 
-    /// <summary>Returns the first and the longest pause in milliseconds.</summary>
-    private static (double First, double Cap) Curve(BackoffKind kind) => kind switch
+    /// <summary>Returns the first pause, the factor by which pauses grow, and the longest pause. Pauses are in milliseconds.</summary>
+    private static (double First, double Growth, double Cap) Curve(BackoffKind kind) => kind switch
     {
-        BackoffKind.RegionMiss => (2, 500),
-        BackoffKind.NoLeader => (20, 500),
-        BackoffKind.NotReady => (10, 500),
-        BackoffKind.ServerIsBusy => (50, 2000),
-        BackoffKind.Unreachable => (20, 1000),
-        BackoffKind.Pd => (50, 1000),
-        BackoffKind.Contention => (4, 500),
+        BackoffKind.RegionMiss => (2, 2, 500),
+        // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would wait as long again.
+        BackoffKind.NoLeader or BackoffKind.NotReady => (4, 1.5, 500),
+        BackoffKind.ServerIsBusy => (50, 2, 2000),
+        BackoffKind.Unreachable => (20, 2, 1000),
+        BackoffKind.Pd => (50, 2, 1000),
+        BackoffKind.Contention => (4, 2, 500),
         _ => throw new ArgumentOutOfRangeException(nameof(kind)),
     };
 }

@@ -7,12 +7,12 @@ public class BackoffTests
     public static TheoryData<string> Kinds => [.. Enum.GetNames<BackoffKind>()];
 
     [Theory, MemberData(nameof(Kinds))]
-    public void Pauses_double_up_to_a_cap(string name)
+    public void Pauses_grow_up_to_a_cap(string name)
     {
         var kind = Enum.Parse<BackoffKind>(name);
         var backoff = new Backoff(() => 1);
         var pauses = Enumerable.Range(0, 40).Select(_ => backoff.Next(kind)).ToList();
-        Assert.Equal(2, pauses[1] / pauses[0]);
+        Assert.InRange(pauses[1] / pauses[0], 1.5, 2);
         Assert.Equal(pauses.Order(), pauses);
         Assert.Equal(pauses[^1], pauses[^2]);
         Assert.InRange(pauses[^1], TimeSpan.FromMilliseconds(500), TimeSpan.FromSeconds(2));
@@ -21,8 +21,8 @@ public class BackoffTests
     [Fact]
     public void Half_of_a_pause_is_random()
     {
-        Assert.Equal(TimeSpan.FromMilliseconds(10), new Backoff(() => 0).Next(BackoffKind.NoLeader));
-        Assert.Equal(TimeSpan.FromMilliseconds(15), new Backoff(() => 0.5).Next(BackoffKind.NoLeader));
+        Assert.Equal(TimeSpan.FromMilliseconds(10), new Backoff(() => 0).Next(BackoffKind.Unreachable));
+        Assert.Equal(TimeSpan.FromMilliseconds(15), new Backoff(() => 0.5).Next(BackoffKind.Unreachable));
     }
 
     [Fact]
