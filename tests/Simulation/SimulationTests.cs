@@ -5,13 +5,14 @@ namespace TiKvActors.Simulation;
 /// <summary>Runs the simulation as a test. <c>./tkv sim</c> runs more seeds, replays a single one, and prints its trace.</summary>
 public class SimulationTests
 {
-    private const int Seeds = 1000;
+    /// <summary>The number of seeds on each level. All levels together take about ten minutes of one core.</summary>
+    private const int Seeds = 3_000;
 
     public static TheoryData<string> Levels => [.. SimLevel.All.Select(l => l.Name)];
 
     [Theory]
     [MemberData(nameof(Levels))]
-    public void Simulation_of_a_thousand_seeds_finds_no_violation(string name)
+    public void Simulation_of_many_seeds_finds_no_violation(string name)
     {
         var level = SimLevel.Of(name);
         var coverage = new Coverage();
@@ -34,7 +35,7 @@ public class SimulationTests
             Assert.True(coverage[probe] > 0, $"never met: {probe}\n{coverage}");
     }
 
-    /// <summary>This profile is used only by name, so the test of a thousand seeds doesn't cover it.</summary>
+    /// <summary>This profile is used only by name, so the test of many seeds doesn't cover it.</summary>
     [Fact]
     public void Simulation_of_regions_that_split_by_size_finds_no_violation()
     {
