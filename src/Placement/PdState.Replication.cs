@@ -15,10 +15,16 @@ internal sealed partial class PdState
     /// <summary>The smallest number of replicas with which the loss of one store neither loses data nor stops a region.</summary>
     private const int SafeReplicas = 3;
 
-    /// <summary>The number of replicas that an administrator has set. 0: none was set, so regions keep the number they were created with.</summary>
+    /// <summary>The number of replicas that an administrator has set. 0 if none was set.</summary>
     private uint _replicas;
 
     private uint Replicas => _replicas != 0 ? _replicas : (uint)(_firstRegion?.Peers.Count ?? config.InitialStores);
+
+    /// <summary>
+    /// The number of voters that PD gives each region; 0 if regions keep theirs. PD never reduces a region to an unsafe number that no administrator
+    /// has set.
+    /// </summary>
+    private uint EnforcedReplicas => _replicas != 0 || Replicas >= SafeReplicas ? Replicas : 0;
 
     private void Decide(SetReplicasRequest request, SetReplicasResponse answer, List<Google.Protobuf.IMessage> events, TimeSpan now)
     {

@@ -34,7 +34,7 @@ internal sealed partial class PdState
 
     private void UseSettings()
     {
-        Scheduling = SettingsWith("", "") with { MaxReplicas = _replicas };
+        Scheduling = SettingsWith("", "") with { MaxReplicas = EnforcedReplicas };
         _stores.MaxStoreDownTime = Scheduling.MaxStoreDownTime;
         RestartPatrol();
     }

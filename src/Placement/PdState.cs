@@ -239,6 +239,7 @@ internal sealed partial class PdState(PdConfig config, ByteString self)
             case ClusterBootstrapped bootstrapped:
                 _firstRegion = bootstrapped.FirstRegion;
                 Regions.Put(bootstrapped.FirstRegion);
+                UseSettings();
                 break;
             case RegionTableChanged changed:
                 foreach (var id in changed.RemovedRegionIds)

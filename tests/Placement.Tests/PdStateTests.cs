@@ -363,7 +363,10 @@ public sealed class PdStateTests
     public void Scattering_begins_an_operator_for_each_region()
     {
         Bootstrap();
-        Heartbeat(Part(4, "", "", 2));
+        // With fewer than three peers, the region would need a repair first.
+        var region = Part(4, "", "", 2);
+        region.Peers.Add(new Peer { Id = 42, StoreId = 3 });
+        Heartbeat(region);
         var operatorOfRegion = new GetOperatorRequest { Header = Header, RegionId = 4 };
         Assert.Equal(ErrorType.RegionNotFound, Ask<GetOperatorResponse>(operatorOfRegion).Header.Error.Type);
         var answer = Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = Header, RegionsId = { 4, 77 } });

@@ -31,8 +31,8 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// <summary>Peers that the leader cannot append to yet.</summary>
     public IReadOnlyList<Peer> Pending { get; set; } = [];
 
-    /// <summary>The stores with a voter of the region. Learners are not balanced.</summary>
-    public IEnumerable<ulong> Voters => Region.Peers.Where(p => p.Role != PeerRole.Learner).Select(p => p.StoreId);
+    /// <summary>The stores with a voter of the region that stays one. Learners are not balanced.</summary>
+    public IEnumerable<ulong> Voters => Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).Select(p => p.StoreId);
 
     /// <summary>The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a cost.</summary>
     public ulong BalancedSize => Math.Max(Statistics.ApproximateSize, RegionTable.SmallestSize);

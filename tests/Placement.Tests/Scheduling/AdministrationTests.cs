@@ -142,6 +142,37 @@ public sealed class AdministrationTests
         Assert.Equal(OperatorStatus.Running, Ask<GetOperatorResponse>(new GetOperatorRequest { RegionId = id }).Status);
     }
 
+    /// <summary>Four peers vote in the joint configuration, but only three of them stay.</summary>
+    [Fact]
+    public void Region_that_is_scattered_during_a_move_keeps_its_number_of_voters()
+    {
+        var changing = Ask<ListRegionsResponse>(new ListRegionsRequest()).Regions[0].Region.Clone();
+        changing.Peers[2].Role = PeerRole.DemotingVoter;
+        changing.Peers.Add(new Peer { Id = 77, StoreId = 4, Role = PeerRole.IncomingVoter });
+        changing.RegionEpoch.ConfVer += 2;
+        _cluster.LosesSteps = true;
+        Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = changing, Leader = changing.Peers[0], Term = 6 });
+        var scatter = Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = changing.Id, Scatter = true }).Operator;
+        Assert.Equal(3, scatter.StoreIds.Count);
+    }
+
+    [Fact]
+    public void Regions_get_as_many_voters_as_the_first_one_unless_another_number_is_set()
+    {
+        var cluster = new SimulatedCluster("""
+            store 1
+            store 2
+            store 3
+            store 4
+            region 1 2 3
+            region 1 2 3 4
+            region 1 2
+            """);
+        cluster.Run(TimeSpan.FromMinutes(1));
+        var regions = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions;
+        Assert.Equal([3, 3, 3], regions.Select(r => r.Region.Peers.Count));
+    }
+
     [Fact]
     public void Scattered_regions_use_all_stores()
     {
