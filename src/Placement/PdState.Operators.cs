@@ -58,7 +58,7 @@ internal sealed partial class PdState
             return;
         }
 
-        var stores = info.Region.Peers.Where(Votes).Select(p => p.StoreId).ToList();
+        var stores = info.Voters.ToList();
         var goal = new RegionGoal(request.RegionId, RegionGoal.Admin, "an administrator wants it", OperatorLimit.None)
         {
             Leader = request.LeaderStoreId,
@@ -76,9 +76,6 @@ internal sealed partial class PdState
         else
             answer.Header = Fail(ErrorType.InvalidValue, $"region {request.RegionId} cannot change now: {begun.Detail}");
     }
-
-    /// <summary>Returns whether the peer is a voter and stays one. A learner may be left over from an earlier move.</summary>
-    private static bool Votes(Peer peer) => peer.Role is PeerRole.Voter or PeerRole.IncomingVoter;
 
     /// <returns>Null if the operator can begin.</returns>
     private static string? WhyNot(AddOperatorRequest request, RegionInfo info, ClusterView view)
@@ -98,7 +95,7 @@ internal sealed partial class PdState
 
         if (!isMove)
             return null;
-        return !info.Region.Peers.Any(p => p.StoreId == request.FromStoreId && Votes(p))
+        return !info.Voters.Contains(request.FromStoreId)
             ? $"region {id} has no peer on store {request.FromStoreId}, or one that is only a learner"
             : info.Region.Peers.Any(p => p.StoreId == request.ToStoreId) ? $"region {id} already has a peer on store {request.ToStoreId}"
             : !view.IsUp(request.ToStoreId) ? $"store {request.ToStoreId} is not up"

@@ -103,7 +103,7 @@ internal sealed partial class PdState
         var target = Regions.Find(goal.MergeInto)?.Region;
         if (target is not null)
         {
-            var byRole = target.Peers.ToLookup(Votes, p => p.StoreId);
+            var byRole = target.Peers.ToLookup(RegionTable.Votes, p => p.StoreId);
             goal = goal with { Stores = [.. byRole[true]], Learners = [.. byRole[false]] };
         }
         else if (!goal.IsRepair)

@@ -30,6 +30,7 @@ internal sealed class PlaygroundProcess : TkvProcess
         _ => (1_085, 80),
     };
 
+    /// <summary>Counts the offsets that were tried. It begins at the process id, so that two test runs seldom try the same offset.</summary>
     private static int _taken = Environment.ProcessId;
 
     private PlaygroundProcess(string arguments, int portOffset, IReadOnlyDictionary<string, string>? environment)

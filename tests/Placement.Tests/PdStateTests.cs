@@ -363,7 +363,7 @@ public sealed class PdStateTests
     public void Scattering_begins_an_operator_for_each_region()
     {
         Bootstrap();
-        // With fewer than three peers, the region would need a repair first.
+        // Give the region a third peer. Otherwise PD begins an add-replica operator, and does not scatter a region that has an operator.
         var region = Part(4, "", "", 2);
         region.Peers.Add(new Peer { Id = 42, StoreId = 3 });
         Heartbeat(region);

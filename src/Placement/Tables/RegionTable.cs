@@ -31,8 +31,8 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// <summary>Peers that the leader cannot append to yet.</summary>
     public IReadOnlyList<Peer> Pending { get; set; } = [];
 
-    /// <summary>The stores with a voter of the region that stays one. Learners are not balanced.</summary>
-    public IEnumerable<ulong> Voters => Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).Select(p => p.StoreId);
+    /// <summary>The stores of the region's voters, without those that a joint change is demoting. Learners are not balanced.</summary>
+    public IEnumerable<ulong> Voters => Region.Peers.Where(RegionTable.Votes).Select(p => p.StoreId);
 
     /// <summary>The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a cost.</summary>
     public ulong BalancedSize => Math.Max(Statistics.ApproximateSize, RegionTable.SmallestSize);
@@ -102,7 +102,10 @@ internal sealed class RegionTable
     /// <summary>How many regions have a peer on a store.</summary>
     public int PeersOn(ulong storeId) => On(storeId).Peers.Count;
 
-    public static int VotersOf(Region region) => region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter);
+    /// <summary>Returns whether the peer is a voter, and stays one when a joint change ends.</summary>
+    public static bool Votes(Peer peer) => peer.Role is PeerRole.Voter or PeerRole.IncomingVoter;
+
+    public static int VotersOf(Region region) => region.Peers.Count(Votes);
 
     public int CountWithFewerVoters(uint count) => _voters.Where(v => v.Key < count).Sum(v => v.Value);
 

@@ -1,9 +1,9 @@
 namespace TiKvActors.Placement.Tables;
 
-/// <summary>The limits and rules by which PD moves peers and leaders. docs/scheduling.md explains them.</summary>
+/// <summary>The limits and rules by which PD moves peers and leaders. docs/scheduling.md and docs/replicas.md explain them.</summary>
 internal sealed record SchedulingConfig
 {
-    /// <summary>The number of voters that each region should have. 0: regions keep the number they were created with.</summary>
+    /// <summary>The number of voters that each region should have. 0: each region keeps the number that it has.</summary>
     public uint MaxReplicas { get; init; }
 
     /// <summary>The maximum number of operators that only transfer leaders.</summary>

@@ -33,7 +33,9 @@ internal sealed partial class Peer
     /// <summary>Whether this peer has asked its followers to hibernate, and has not woken them since.</summary>
     private bool _hasAsked;
 
+    /// <summary>Whether <see cref="KeepAwake"/> forbids this leader to hibernate.</summary>
     private bool _isKeptAwake;
+
     private ulong _questionNumber;
     private readonly HashSet<ulong> _agreed = [];
 
