@@ -96,7 +96,9 @@ internal sealed class GrpcConnector : IDisposable
 
     private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
     {
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system would go on sending the requests
+        // of an abandoned connection, and a put could arrive after later ones.
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, LingerState = new LingerOption(true, 0) };
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(_options.SilenceTimeout);
         try
