@@ -189,8 +189,10 @@ internal sealed class StorePeers<TPeer>(
             host.Deliver(entry.Peer, message);
         else if (_merged.TryGetValue(message.RegionId, out var preparedAt))
             AnswerForMerged(message, preparedAt);
-        else
-            MaybeCreatePeer(message);
+        else if (message.Message is { } content && Peer.MayCreatePeer(content) && IsForFuturePeer(message))
+            CreatePeer(message);
+        else if (message is { ExtraMsg.Type: ExtraMessageType.MsgHibernateRequest, FromPeer: not null } && IsForFuturePeer(message))
+            KeepLeaderAwake(message);
     }
 
     /// <summary>
@@ -216,23 +218,32 @@ internal sealed class StorePeers<TPeer>(
         host.Send(answer);
     }
 
-    /// <summary>
-    /// Creates a peer for a message to a region that has no peer here. Does so only if this kind of message may create one, if it isn't for a peer
-    /// that was removed from here, and if no other region has the range. If another region has it, this store has yet to apply its own split.
-    /// </summary>
-    private void MaybeCreatePeer(RaftMessage message)
+    /// <summary>Returns whether the message is for a peer that this store has yet to create, and not for one that is starting or was removed.</summary>
+    private bool IsForFuturePeer(RaftMessage message)
     {
-        if (_expected.Contains(message.RegionId) || message.IsTombstone || message.ToPeer?.StoreId != storeId || message.Message is null
-            || !Peer.MayCreatePeer(message.Message))
-            return;
-        if (_tombstones.TryGetValue(message.RegionId, out var removed)
+        if (_expected.Contains(message.RegionId) || message.IsTombstone || message.ToPeer?.StoreId != storeId)
+            return false;
+        var wasRemoved = _tombstones.TryGetValue(message.RegionId, out var removed)
             && (message.RegionEpoch is null || message.RegionEpoch.ConfVer <= removed.RegionEpoch.ConfVer
-                || removed.Peers.Any(p => p.Id == message.ToPeer.Id && p.StoreId == storeId)))
-        {
+                || removed.Peers.Any(p => p.Id == message.ToPeer.Id && p.StoreId == storeId));
+        if (wasRemoved)
             engine.FailPoints.Hit(StoreFailPoints.RemovedPeerCalled);
-            return;
-        }
+        return !wasRemoved;
+    }
 
+    /// <summary>Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to wait for its range.</summary>
+    private void KeepLeaderAwake(RaftMessage request) => host.Send(new RaftMessage
+    {
+        RegionId = request.RegionId,
+        FromPeer = request.ToPeer,
+        ToPeer = request.FromPeer,
+        RegionEpoch = request.RegionEpoch,
+        ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgRegionWakeUp },
+    });
+
+    /// <summary>Creates the peer, unless another region has its range. In that case, this store has yet to apply its own split.</summary>
+    private void CreatePeer(RaftMessage message)
+    {
         if (message.RegionEpoch is null || ranges.FindOverlapping(message.RegionId, message.StartKey, message.EndKey) is not null)
         {
             engine.FailPoints.Hit(StoreFailPoints.PeerWaitsForRange);

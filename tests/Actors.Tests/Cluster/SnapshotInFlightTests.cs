@@ -37,6 +37,25 @@ public sealed class SnapshotInFlightTests
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
+    /// <summary>The store can't create the new region's peer while the parent has the range. The leader must not hibernate without that peer.</summary>
+    [Fact]
+    public async Task Idle_region_gets_its_replica_as_soon_as_its_parent_has_freed_the_range()
+    {
+        await using var cluster = await StartAsync("tikv.region.hibernate-after = 300ms");
+        await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
+        var (away, held) = await ReturnAsync(cluster, load, FailPoints.ChunkStaged);
+        using (held)
+        {
+            await cluster.Client.SplitAsync("m");
+            await load.ProgressAsync(100);
+            await load.StopAsync();
+            await Eventually.TrueAsync(() => cluster.Nodes.Any(n => n.Tikv.Counters.Hibernated > 0), "a peer of the new region hibernates");
+        }
+
+        await cluster.AllReplicasAreEqualAsync();
+        Assert.Equal(2, away.Checksums().Count);
+    }
+
     /// <param name="answers">
     /// Whether the peer still answers the new leader while the fail point holds it up. Without an answer, the leader doesn't learn that the peer needs
     /// a snapshot.
@@ -99,7 +118,8 @@ public sealed class SnapshotInFlightTests
         return cluster.Nodes.First(n => n != away && n != leader.Node);
     }
 
-    private static Task<TestCluster> StartAsync() => TestCluster.StartAsync(3, """
+    private static Task<TestCluster> StartAsync(string more = "") => TestCluster.StartAsync(3, $$"""
+        {{more}}
         tikv.region { log-compaction-threshold = 8 KiB, log-limit = 16 KiB, catch-up-log-limit = 16 KiB }
         tikv.store.peer-restart-backoff = 50ms
         tikv.snapshot.chunk-timeout = 2s
