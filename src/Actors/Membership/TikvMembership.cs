@@ -34,6 +34,7 @@ public sealed class TikvMembership : IExtension
             if (CoordinatedShutdown.Get(system).ShutdownReason is CoordinatedShutdown.ClusterDowningReason)
                 _restartNeeded.TrySetResult(ClusterFormation.Downed);
         });
+        QuarantineGuard.Install(system);
         system.SystemActorOf(
             MembershipActor.Props(cluster, settings, MetaClient.Get(system), meta.Members, this), NodePaths.MembershipName);
     }

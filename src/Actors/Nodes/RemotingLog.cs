@@ -14,7 +14,8 @@ public static partial class RemotingLog
 
     // Don't filter failed TLS handshakes.
     [GeneratedRegex(
-        "Tried to associate with unreachable|; address is now gated|EndpointDisassociatedException|Error caught channel(?!.*AuthenticationException)",
+        "Tried to associate with unreachable|; address is now gated|EndpointDisassociatedException|Error caught channel(?!.*AuthenticationException)"
+            + "|Keeping it quarantined|Removing receive buffers",
         RegexOptions.Singleline)]
     private static partial Regex LostConnection();
 }

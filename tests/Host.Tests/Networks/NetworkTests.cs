@@ -1,5 +1,8 @@
 using System.Diagnostics;
+using System.Net.NetworkInformation;
+using System.Text;
 using Akka.Configuration;
+using TiKvActors.Client;
 using TiKvActors.Hosting;
 using Xunit.Abstractions;
 using Way = TiKvActors.Host.Tests.Networks.TapNetwork.Way;
@@ -127,6 +130,7 @@ public class NetworkTests(ITestOutputHelper print)
         await Task.WhenAll(
             cluster.Launch(0).ReadyAsync(), cluster.Launch(1, "--role pd").ReadyAsync(), cluster.Launch(2, "--role pd").ReadyAsync(),
             cluster.Launch(3, "--role store").ReadyAsync(), cluster.Launch(4, "--role store").ReadyAsync());
+        await cluster.RunAsync("ctl", "config", "set", "region-schedule-limit", "0");
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
         foreach (var node in new[] { 1, 2 })
         {
@@ -141,11 +145,49 @@ public class NetworkTests(ITestOutputHelper print)
         // The nodes that the cluster has removed hold the majority of the region, and keep serving it.
         await load.ProgressAsync();
         await Eventually.TrueAsync(
-            async () => (await cluster.ShowAsync(0)).Up.Count == 3, "the cluster has lost the two");
+            () => Enumerable.Range(3, 2).All(n => cluster[n].Output.Contains("Successfully shut down", StringComparison.Ordinal)),
+            "the two nodes know that they are no longer members");
         await load.ProgressAsync();
         network.Heal();
         await cluster.AreMembersAsync(0, 1, 2, 3, 4);
         await load.EndAsync();
+    }
+
+    /// <summary>After a socket was closed in order, the operating system would still send what is in its buffer.</summary>
+    [NetworkFact]
+    public async Task Put_on_an_abandoned_connection_does_not_arrive_when_the_network_is_back()
+    {
+        await using var network = new TapNetwork(1);
+        await using var cluster = new ServerCluster(1, print, network) { Members = 1 };
+        await cluster.StartAsync(0);
+        await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
+        var key = "key"u8.ToArray();
+        await client.Raw.PutAsync(key, "first"u8.ToArray());
+
+        network.Set(0, 1, Way.Cut);
+        var repeated = client.Raw.PutAsync(key, "repeated"u8.ToArray());
+        // With more batches after the put's, and a slow network, the store would get the put well before it learns that the connection is closed.
+        await Task.Delay(TimeSpan.FromMilliseconds(100));
+        var others = Task.WhenAll(Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000])));
+        // The pauses between TCP's retransmissions grow meanwhile, so the next connection is faster than the abandoned one.
+        var attempts = new HashSet<int>();
+        await Eventually.TrueAsync(
+            () =>
+            {
+                attempts.UnionWith(PortsIn(TcpState.SynSent));
+                return attempts.Count > 1;
+            },
+            "the client has abandoned its connection, and tries for the second time to open another one");
+        network.Set(0, 1, new Way(Delay: TimeSpan.FromMilliseconds(20)));
+        await Task.WhenAll(repeated, others);
+        await client.Raw.PutAsync(key, "last"u8.ToArray());
+
+        await Eventually.TrueAsync(() => !PortsIn(TcpState.FinWait1, TcpState.FinWait2).Any(), "no closed connection is left");
+        Assert.Equal("last", Encoding.UTF8.GetString((await client.Raw.GetAsync(key))!));
+
+        IEnumerable<int> PortsIn(params TcpState[] states) => IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections()
+            .Where(c => states.Contains(c.State) && cluster.StoreOf(0) == $"{c.RemoteEndPoint.Address.MapToIPv4()}:{c.RemoteEndPoint.Port}")
+            .Select(c => c.LocalEndPoint.Port);
     }
 
     /// <summary>The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client recovers by itself.</summary>
