@@ -38,6 +38,7 @@ internal sealed class ClusterView(
     private double _meanCapacity;
     private double? _meanLeaderScore;
     private double? _meanRegionScore;
+    private double? _meanPeerSize;
 
     public StoreTable Stores => stores;
 
@@ -71,6 +72,14 @@ internal sealed class ClusterView(
     public double RegionScore(ulong storeId, double change = 0) =>
         Score((regions.On(storeId).Size + Expected(storeId).Size + change) / (1 << 20), ShareOf(storeId));
 
+    /// <summary>Like <see cref="RegionScore"/>, but with the number of peers instead of their size.</summary>
+    /// <param name="change">Peers to add to the number.</param>
+    public double PeerScore(ulong storeId, double change) => Score(regions.PeersOn(storeId) + Expected(storeId).Peers + change, ShareOf(storeId));
+
+    /// <summary>The mean size in bytes of the peers on the stores that are up.</summary>
+    public double MeanPeerSize =>
+        _meanPeerSize ??= UpStores.Sum(id => (double)regions.On(id).Size) / Math.Max(1, UpStores.Sum(regions.PeersOn));
+
     /// <summary>The mean <see cref="LeaderScore"/> of the stores that are up. Stores with the weight 0 don't count.</summary>
     public double MeanLeaderScore => _meanLeaderScore ??= Mean(id => LeaderScore(id));
 
@@ -87,7 +96,8 @@ internal sealed class ClusterView(
     private double MeanCapacity => _meanCapacity > 0 ? _meanCapacity : _meanCapacity = UpStores
         .Select(id => (double)(stores.StatsOf(id)?.Capacity ?? 0)).Where(c => c > 0).DefaultIfEmpty(1).Average();
 
-    private (double Leaders, double Size) Expected(ulong storeId) => (_expected ??= new ExpectedChanges(operators, regions)).On(storeId);
+    private (double Leaders, double Peers, double Size) Expected(ulong storeId) =>
+        (_expected ??= new ExpectedChanges(operators, regions)).On(storeId);
 
     // ---- Whether a store can get peers and leaders
 

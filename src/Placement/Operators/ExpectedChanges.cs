@@ -3,10 +3,10 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Operators;
 
-/// <summary>The leaders and bytes that stores will get or lose by the running operators, as far as these haven't moved them yet.</summary>
+/// <summary>The leaders, peers and bytes that stores will get or lose by the running operators, as far as these haven't moved them yet.</summary>
 internal sealed class ExpectedChanges
 {
-    private readonly Dictionary<ulong, (double Leaders, double Size)> _stores = [];
+    private readonly Dictionary<ulong, (double Leaders, double Peers, double Size)> _stores = [];
 
     public ExpectedChanges(OperatorTable operators, RegionTable regions)
     {
@@ -17,29 +17,33 @@ internal sealed class ExpectedChanges
         }
     }
 
-    public (double Leaders, double Size) On(ulong storeId) => _stores.GetValueOrDefault(storeId);
+    public (double Leaders, double Peers, double Size) On(ulong storeId) => _stores.GetValueOrDefault(storeId);
 
     /// <summary>Adds the changes of an operator that has just begun.</summary>
     public void Add(RegionGoal goal, RegionInfo info)
     {
         if (goal.Leader != 0 && info.Leader is { } leader && leader.StoreId != goal.Leader)
         {
-            Change(goal.Leader, 1, 0);
-            Change(leader.StoreId, -1, 0);
+            Change(goal.Leader, leaders: 1);
+            Change(leader.StoreId, leaders: -1);
         }
 
         if (goal.Stores.Count == 0)
             return;
         foreach (var storeId in goal.Stores.Where(id => info.Region.Peers.All(p => p.StoreId != id)))
-            Change(storeId, 0, info.BalancedSize);
-        // A learner may stay, by a placement rule.
-        foreach (var peer in info.Region.Peers.Where(p => p.Role != PeerRole.Learner && !goal.Stores.Contains(p.StoreId)))
-            Change(peer.StoreId, 0, -(double)info.BalancedSize);
+            Change(storeId, peers: 1, size: info.BalancedSize);
+        foreach (var peer in info.Region.Peers.Where(p => Leaves(p, goal)))
+            Change(peer.StoreId, peers: -1, size: -(double)info.BalancedSize);
     }
 
-    private void Change(ulong storeId, double leaders, double size)
+    /// <summary>A voter that leaves becomes a learner first. Other learners may stay, by a placement rule.</summary>
+    private static bool Leaves(Peer peer, RegionGoal goal) =>
+        !goal.Stores.Contains(peer.StoreId) && !goal.Learners.Contains(peer.StoreId)
+        && (peer.Role != PeerRole.Learner || goal.Origin.Contains(peer.StoreId));
+
+    private void Change(ulong storeId, double leaders = 0, double peers = 0, double size = 0)
     {
         var known = On(storeId);
-        _stores[storeId] = (known.Leaders + leaders, known.Size + size);
+        _stores[storeId] = (known.Leaders + leaders, known.Peers + peers, known.Size + size);
     }
 }

@@ -61,7 +61,5 @@ internal sealed class BalanceLeader : IScheduler
         view.Rules.Granted.Contains(source) || view.Rules.Granted.Contains(target) || !IsWorthIt(view, source, target)
         || HotRegions.WhyTooBusy(view, info, source, target, areReads: true).Length > 0
             ? null
-            : this.Lead(
-                Name, info, target,
-                $"store {source} has {view.Regions.On(source).Leaders.Count} leaders, and store {target} {view.Regions.On(target).Leaders.Count}");
+            : this.Lead(Name, info, target, $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} {view.LeaderScore(target):0.#}");
 }

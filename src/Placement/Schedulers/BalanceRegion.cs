@@ -74,7 +74,14 @@ internal sealed class BalanceRegion : IScheduler
     public static bool IsWorthIt(ClusterView view, RegionInfo info, ulong source, ulong target, double tolerance) =>
         view.RegionScore(source) >= ClusterView.HighestScore
         || (view.RegionScore(source, -(double)info.BalancedSize) >= view.RegionScore(target, info.BalancedSize)
-            && view.RegionScore(source) > view.RegionScore(target) + tolerance);
+            && view.RegionScore(source) > view.RegionScore(target) + tolerance
+            && (!IsSmall(view, info) || view.PeerScore(source, -1) >= view.PeerScore(target, 1)));
+
+    /// <summary>
+    /// A small region moves only to a store with fewer peers. Otherwise dozens of them would make up for one large region, and return when they have
+    /// grown, as during an import.
+    /// </summary>
+    private static bool IsSmall(ClusterView view, RegionInfo info) => info.BalancedSize < view.MeanPeerSize / 2;
 
     /// <summary>Returns why the region's peer can't move from one store to another; empty if it can.</summary>
     public static string WhyNotTo(ClusterView view, RegionInfo info, ulong source, ulong target)

@@ -30,4 +30,45 @@ public sealed class BalanceTests
         static void AssertBalanced(string counts, double mean) =>
             Assert.All(counts.Split(' '), c => Assert.InRange(int.Parse(c.Split(':')[1]), 0.95 * mean, 1.05 * mean));
     }
+
+    /// <summary>An import has scattered its regions, and has filled the first one.</summary>
+    [Fact]
+    public void Empty_regions_do_not_move_to_make_up_for_a_large_one()
+    {
+        var cluster = new SimulatedCluster(
+            """
+            store 1
+            store 2
+            store 3
+            store 4
+            region 1 2 3 size=96
+            region 1 2 3 times=9
+            region 2 3 4 times=10
+            region 3 4 1 times=10
+            region 4 1 2 times=10
+            """,
+            new SchedulingConfig { MergeScheduleLimit = 0 }, "balance-region");
+        cluster.Run(TimeSpan.FromMinutes(5));
+        Assert.Equal(0, cluster.Steps);
+
+        cluster.StartStore(5);
+        cluster.Run(TimeSpan.FromMinutes(5));
+        Assert.InRange(int.Parse(cluster.Peers.Split(':')[^1]), 20, 30);
+    }
+
+    /// <summary>Empty regions don't count towards the stores' limits, so all of their moves run at the same time.</summary>
+    [Fact]
+    public void Moves_that_are_half_done_cause_no_further_moves()
+    {
+        var cluster = new SimulatedCluster("store 1\nstore 2\nstore 3\nregion 1 2 3 times=50", new SchedulingConfig { MergeScheduleLimit = 0 }, "balance-region")
+        {
+            StepsTakeTime = true,
+        };
+        cluster.StartStore(4);
+        cluster.StartStore(5);
+        cluster.Run(TimeSpan.FromMinutes(10));
+        Assert.Equal("1:30 2:30 3:30 4:30 5:30", cluster.Peers);
+        // The new stores need 60 peers.
+        Assert.InRange(cluster.Operators.Count, 60, 63);
+    }
 }

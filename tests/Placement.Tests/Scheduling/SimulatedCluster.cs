@@ -38,6 +38,7 @@ internal sealed class SimulatedCluster
     private readonly SortedDictionary<ulong, SimulatedRegion> _regions = [];
     private readonly HashSet<ulong> _silent = [];
     private readonly Dictionary<ulong, StoreStats> _stats = [];
+    private readonly Queue<(SimulatedRegion Region, RegionHeartbeatResponse Step)> _waitingSteps = [];
     private int _depth;
 
     public SimulatedCluster(string description, SchedulingConfig? scheduling = null, params string[] schedulers)
@@ -67,6 +68,9 @@ internal sealed class SimulatedCluster
 
     /// <summary>Whether PD's steps get lost on their way to the regions.</summary>
     public bool LosesSteps { get; set; }
+
+    /// <summary>Whether a step takes a few seconds, so that schedulers see operators that are half done.</summary>
+    public bool StepsTakeTime { get; init; }
 
     /// <summary>How often PD could process other commands during the last one.</summary>
     public int Interruptions { get; private set; }
@@ -157,6 +161,7 @@ internal sealed class SimulatedCluster
             Now += TimeSpan.FromSeconds(1);
             if ((int)Now.TotalSeconds % 10 == 0)
                 Beat();
+            CarryOutSomeWaitingSteps();
             Persist(_pd.Schedule(Now, (long)Now.TotalMilliseconds, _random));
             CarryOut(_pd.TakePushes());
         }
@@ -253,6 +258,26 @@ internal sealed class SimulatedCluster
     }
 
     private void CarryOut(SimulatedRegion region, RegionHeartbeatResponse step)
+    {
+        if (StepsTakeTime)
+            _waitingSteps.Enqueue((region, step));
+        else
+            CarryOutNow(region, step);
+    }
+
+    private void CarryOutSomeWaitingSteps()
+    {
+        for (var left = _waitingSteps.Count; left > 0; left--)
+        {
+            var waiting = _waitingSteps.Dequeue();
+            if (_random.Next(3) == 0)
+                CarryOutNow(waiting.Region, waiting.Step);
+            else
+                _waitingSteps.Enqueue(waiting);
+        }
+    }
+
+    private void CarryOutNow(SimulatedRegion region, RegionHeartbeatResponse step)
     {
         if (LosesSteps || step.TargetPeer?.StoreId != region.Leader || !step.RegionEpoch.Equals(region.Config.RegionEpoch))
             return;
