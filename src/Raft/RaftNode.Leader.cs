@@ -28,13 +28,14 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The transfer is given up after one
-    /// election timeout. Until it has succeeded or is given up, proposals are refused. This leader has no lease for the rest of its term.
+    /// election timeout. Until it has succeeded or is given up, proposals are refused. Once the target was told to campaign, this leader has no lease for
+    /// the rest of its term. So if that transfer is given up, the leader has itself elected for a new term.
     /// </summary>
     public Refusal TransferLeader(ulong to)
     {
         if (!IsLeader)
             return LeaderId == 0 ? Refusal.NoLeader : Refusal.NotLeader;
-        if (to == Id || !_group.Voters.Contains(to))
+        if (to == Id || !_group.Voters.Contains(to) || IsAbsent(to))
             return Refusal.InvalidTarget;
         if (_transferee == to)
             return Refusal.None;
@@ -42,7 +43,6 @@ public sealed partial class RaftNode
             return Refusal.Transferring;
         _transferee = to;
         _electionElapsed = 0;
-        RevokeLease();
         TryHandOver(_progress[to]);
         return Refusal.None;
     }
@@ -56,6 +56,12 @@ public sealed partial class RaftNode
             if (!IsMajorityActive())
             {
                 BecomeFollower(Term, 0, "it has not heard from a majority for an election timeout");
+                return;
+            }
+            if (_leaseRevoked && ReasonNotToCampaign(now) is null)
+            {
+                BecomeFollower(Term, 0, "it needs a new term to get its lease back after a failed transfer");
+                StartCampaign(preVote: false, forTransfer: true);
                 return;
             }
         }
@@ -128,7 +134,9 @@ public sealed partial class RaftNode
 
     private void TryHandOver(Progress peer)
     {
-        if (peer.Id == _transferee && peer.Match == LastIndex)
-            Send(new Message { MsgType = MessageType.MsgTimeoutNow, To = peer.Id });
+        if (peer.Id != _transferee || peer.Match != LastIndex)
+            return;
+        RevokeLease();
+        Send(new Message { MsgType = MessageType.MsgTimeoutNow, To = peer.Id });
     }
 }

@@ -26,8 +26,8 @@ public sealed partial class RaftNode
     private TimeSpan? _leaseFrom;
 
     /// <summary>
-    /// True once a leader transfer was begun in this term. From then on its target may become leader at any moment, even if the transfer was given
-    /// up.
+    /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader at any moment, even if the
+    /// transfer was given up.
     /// </summary>
     private bool _leaseRevoked;
 

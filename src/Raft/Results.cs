@@ -31,7 +31,7 @@ public enum Refusal
     /// <summary>The term is not the one in which the command was prepared.</summary>
     StaleTerm,
 
-    /// <summary>The target of a transfer is no voter, or is this peer, which leads already.</summary>
+    /// <summary>The target of a transfer is no voter, has not responded for a while, or is this peer, which leads already.</summary>
     InvalidTarget,
 }
 

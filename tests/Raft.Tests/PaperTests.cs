@@ -532,26 +532,47 @@ public class PaperTests
     }
 
     // Thesis 3.10: if the transfer does not succeed within an election timeout it is given up, and the leader serves again. Its lease does
-    // not return in this term.
+    // not return in this term, because the target may still get the message that makes it campaign.
     [Fact]
-    public void Failed_transfer_ends_the_lease_for_the_rest_of_the_term()
+    public void Leader_gets_its_lease_back_in_a_new_term_after_a_failed_transfer()
     {
         var group = new TestGroup(3);
         group.Elect(1);
+        var term = group[1].Node.Term;
         group.Cut(1, 3);
         group[1].Node.TransferLeader(3);
         for (var i = 0; i < 12; i++)
         {
+            Assert.False(group[1].Node.Term == term && group[1].Node.HasLease(group.Now));
             group.Tick(1);
             group.Stabilize();
         }
 
-        Assert.True(group[1].Node.IsLeader);
+        Assert.Equal((RaftRole.Leader, term + 1), (group[1].Node.Role, group[1].Node.Term));
         Assert.True(group.Propose(1, "x").Accepted);
-        Assert.False(group[1].Node.HasLease(group.Now));
-        group[1].Node.ReadIndex(1, ReadMode.Lease, group.Now);
+        Assert.True(group[1].Node.HasLease(group.Now));
+    }
+
+    [Fact]
+    public void Leader_keeps_its_lease_and_its_term_if_the_target_of_a_transfer_never_catches_up()
+    {
+        var group = new TestGroup(3);
+        group.Elect(1);
+        var term = group[1].Node.Term;
+        group.Cut(1, 3);
+        group.Propose(1, "x");
         group.Stabilize();
-        Assert.Single(group[1].Reads);
+        Assert.Equal(Refusal.None, group[1].Node.TransferLeader(3));
+        for (var i = 0; i < 4 * group[1].Config.ElectionTimeoutTicks; i++)
+        {
+            group.Tick(1);
+            group.Stabilize();
+            Assert.True(group[1].Node.HasLease(group.Now));
+        }
+
+        Assert.Equal(term, group[1].Node.Term);
+        // Another attempt would only hold up the proposals.
+        Assert.Equal(Refusal.InvalidTarget, group[1].Node.TransferLeader(3));
     }
 
     // Thesis 6.2: a leader steps down when a majority has not answered its heartbeats for an election timeout.

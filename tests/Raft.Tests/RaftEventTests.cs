@@ -121,9 +121,18 @@ public class RaftEventTests
             group.ProposeConfChange(1, (ConfChangeType.RemoveNode, 1));
             group.Stabilize();
         },
+        [(RaftEventKind.SteppedDown, "it needs a new term to get its lease back after a failed transfer")] = group =>
+        {
+            group.Elect(1);
+            group[1].Node.TransferLeader(3);
+            group.Tick(1, group[1].Config.ElectionTimeoutTicks);
+        },
         [(RaftEventKind.TransferGivenUp, "it took longer than an election timeout")] = group =>
         {
             group.Elect(1);
+            group.Cut(1, 3);
+            group.Propose(1, "x");
+            group.Stabilize();
             group[1].Node.TransferLeader(3);
             group.Tick(1, group[1].Config.ElectionTimeoutTicks);
         },

@@ -291,6 +291,7 @@ internal sealed partial class Peer
         Refusal.NoLeader or Refusal.NotLeader => NotLeader(),
         Refusal.TooMuchInFlight => Busy($"region {Region.Id} has too many bytes of proposals that are not applied yet"),
         Refusal.Transferring => RegionErrors.LeaderTransferring(Region.Id),
+        Refusal.InvalidTarget => RegionErrors.Other($"only another voter that responds can take over the leadership of region {Region.Id}"),
         Refusal.ConfChangePending => Busy($"an earlier membership change of region {Region.Id} is not finished"),
         Refusal.EntryTooLarge => RegionErrors.RaftEntryTooLarge(Region.Id, (ulong)bytes, (ulong)_config.MaxEntryBytes),
         Refusal.StaleTerm => RegionErrors.StaleCommand($"the term has changed to {_raft.Term} since the command was computed"),
