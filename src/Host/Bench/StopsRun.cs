@@ -45,6 +45,9 @@ internal sealed record StopsOptions
     /// <summary>How often to stop a node in each way.</summary>
     public required int Stops { get; init; }
 
+    /// <summary>How often to stop a node in each way before the measurement.</summary>
+    public required int Warmup { get; init; }
+
     public required IReadOnlyList<StopKind> Kinds { get; init; }
 
     public required StopTarget Target { get; init; }
@@ -114,6 +117,8 @@ internal sealed class StopsRun : IAsyncDisposable
             var all = new List<StopMeasured>();
             foreach (var kind in options.Kinds)
             {
+                for (var i = 0; i < options.Warmup; i++)
+                    await run.StopOnceAsync(kind, cancellation);
                 for (var i = 0; i < options.Stops; i++)
                 {
                     all.Add(await run.StopOnceAsync(kind, cancellation));

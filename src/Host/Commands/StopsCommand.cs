@@ -14,6 +14,7 @@ internal static class StopsCommand
     public static Command Create()
     {
         var stops = Numbers.Option("--stops", "Number of stops of each kind", 20, 1, 10_000);
+        var warmup = Numbers.Option("--warmup", "Number of stops of each kind before those that are measured. The first ones run cold code", 0, 0, 1_000);
         var clients = Numbers.Option(
             "--clients", "Number of concurrent clients: half of them write, half read; one more per eight clients requests timestamps", 32, 2, 10_000);
         var nodes = Numbers.Option("--nodes", "Number of nodes, each with a store and able to run PD", 3, 3, 9);
@@ -33,8 +34,8 @@ internal static class StopsCommand
             Exit status 1: PD issued timestamps out of order.
 
             Example: ./tkv bench stops --stops 20 --node pd
-            Example: ./tkv bench stops --stops 100 --kind split
-            """) { stops, clients, nodes, together, kind, node, json };
+            Example: ./tkv bench stops --stops 100 --warmup 10 --kind split
+            """) { stops, warmup, clients, nodes, together, kind, node, json };
         command.SetAction(async (parsed, cancellation) =>
         {
             var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, parsed.GetValue(json));
@@ -44,6 +45,7 @@ internal static class StopsCommand
             var options = new StopsOptions
             {
                 Stops = parsed.GetValue(stops),
+                Warmup = parsed.GetValue(warmup),
                 Clients = parsed.GetValue(clients),
                 Kinds = parsed.GetValue(kind) == "both"
                     ? [StopKind.Kill, StopKind.Stop] : [Enum.Parse<StopKind>(parsed.GetValue(kind)!, ignoreCase: true)],

@@ -109,7 +109,8 @@ public class BenchCheckTests
     [InlineData("transfer")]
     public async Task A_change_of_a_region_fails_no_call(string kind)
     {
-        var (exitCode, output, error) = await RunAsync("bench", "stops", "--stops", "3", "--kind", kind, "--clients", "8", "--json");
+        var (exitCode, output, error) = await RunAsync(
+            "bench", "stops", "--stops", "3", "--warmup", "1", "--kind", kind, "--clients", "8", "--json");
         Assert.True(exitCode == 0, error);
         var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
         Assert.All(gaps, gap => Assert.Equal((3, 0), (gap.GetProperty("stops").GetInt32(), gap.GetProperty("errors").GetInt32())));
