@@ -17,7 +17,7 @@ internal sealed record StoreSettings(
 {
     public IReadOnlyList<StoreLabel> Labels { get; init; } = [];
 
-    public TimeSpan HibernateCheckInterval { get; init; } = TimeSpan.FromMinutes(5);
+    public TimeSpan HibernateCheckInterval { get; init; } = TimeSpan.FromMinutes(10);
 
     public TimeSpan SafeTsInterval { get; init; } = TimeSpan.FromSeconds(1);
 
