@@ -29,7 +29,7 @@ public sealed partial class RaftNode
     /// <summary>
     /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The transfer is given up after one
     /// election timeout. Until it has succeeded or is given up, proposals are refused. Once the target was told to campaign, this leader has no lease for
-    /// the rest of its term. So if that transfer is given up, the leader has itself elected for a new term.
+    /// the rest of its term. So if that transfer is given up, the leader campaigns for a new term.
     /// </summary>
     public Refusal TransferLeader(ulong to)
     {
