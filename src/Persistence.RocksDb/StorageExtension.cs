@@ -11,12 +11,6 @@ public sealed class StorageSetup : Setup
 {
     /// <summary>The block cache that all stores of the process share. Null if each store has its own.</summary>
     public SharedBlockCache? BlockCache { get; init; }
-
-    /// <summary>
-    /// Engines that are already open. Setting them has the same effect as calling <see cref="StorageExtension.Attach"/> right after the
-    /// start.
-    /// </summary>
-    public StoreEngines? Engines { get; init; }
 }
 
 /// <summary>A persisted event with its sequence number.</summary>
@@ -34,9 +28,10 @@ public sealed class StorageExtension : IExtension
     private StorageExtension(ExtendedActorSystem system)
     {
         _system = system;
-        var setup = system.Settings.Setup.Get<StorageSetup>() is { HasValue: true } given ? given.Value : new StorageSetup();
-        _engines = setup.Engines;
-        BlockCache = setup.BlockCache;
+        BlockCache = system.Settings.Setup.Get<StorageSetup>() is { HasValue: true } setup ? setup.Value.BlockCache : null;
+        // Akka starts its scheduler on the thread pool at the first use, and blocks all callers until then. If those are many recovering actors, they
+        // hold the threads that the start needs, for half a minute.
+        system.Scheduler.Advanced.ScheduleOnce(TimeSpan.Zero, static () => { });
     }
 
     /// <summary>The block cache that all stores of the process share, from <see cref="StorageSetup"/>; null if there is none.</summary>

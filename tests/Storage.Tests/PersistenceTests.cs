@@ -210,8 +210,12 @@ public sealed class PersistenceTests : IDisposable
         Assert.Equal(0ul, (await Peer("region/1/2").Ask<State>(new GetState(), Patience)).TruncatedIndex);
     }
 
-    internal static ActorSystem Start(TestStore store) =>
-        ActorSystem.Create("storage", BootstrapSetup.Create().WithConfig(Configuration).And(new StorageSetup { Engines = store.Engines }));
+    internal static ActorSystem Start(TestStore store)
+    {
+        var system = ActorSystem.Create("storage", Configuration);
+        StorageExtension.Get(system).Attach(store.Engines);
+        return system;
+    }
 
     private static Config Configuration => ConfigurationFactory.ParseString("""
         akka.loglevel = OFF
