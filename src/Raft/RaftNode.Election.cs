@@ -24,8 +24,8 @@ public sealed partial class RaftNode
     private int _electionTimeout;
 
     /// <summary>
-    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and votes only for the target of a leader
-    /// transfer.
+    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers only the vote requests of a
+    /// leader transfer.
     /// </summary>
     private TimeSpan _promisedUntil = TimeSpan.MinValue;
 

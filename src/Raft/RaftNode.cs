@@ -17,7 +17,10 @@ namespace TiKvActors.Raft;
 /// </summary>
 public sealed partial class RaftNode
 {
-    /// <summary>Marks the vote requests of a leader transfer. Voters consider them even if they have heard the old leader a moment ago.</summary>
+    /// <summary>
+    /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider them even if they have heard the
+    /// old leader a moment ago.
+    /// </summary>
     private static readonly ByteString _campaignTransfer = ByteString.CopyFromUtf8("CampaignTransfer");
 
     private const int FirstCampaignTicks = 2;

@@ -14,7 +14,7 @@ internal static class StopsCommand
     public static Command Create()
     {
         var stops = Numbers.Option("--stops", "Number of stops of each kind", 20, 1, 10_000);
-        var warmup = Numbers.Option("--warmup", "Number of stops of each kind before those that are measured. The first ones run cold code", 0, 0, 1_000);
+        var warmup = Numbers.Option("--warmup", "Number of stops of each kind before the measurement begins", 0, 0, 1_000);
         var clients = Numbers.Option(
             "--clients", "Number of concurrent clients: half of them write, half read; one more per eight clients requests timestamps", 32, 2, 10_000);
         var nodes = Numbers.Option("--nodes", "Number of nodes, each with a store and able to run PD", 3, 3, 9);

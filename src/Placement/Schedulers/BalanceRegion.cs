@@ -78,8 +78,8 @@ internal sealed class BalanceRegion : IScheduler
             && (!IsSmall(view, info) || view.PeerScore(source, -1) >= view.PeerScore(target, 1)));
 
     /// <summary>
-    /// A small region moves only to a store with fewer peers. Otherwise dozens of them would make up for one large region, and return when they have
-    /// grown, as during an import.
+    /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to balance one large region, and move
+    /// them back when they have grown, as during an import.
     /// </summary>
     private static bool IsSmall(ClusterView view, RegionInfo info) => info.BalancedSize < view.MeanPeerSize / 2;
 

@@ -153,7 +153,7 @@ public class NetworkTests(ITestOutputHelper print)
         await load.EndAsync();
     }
 
-    /// <summary>After a socket was closed in order, the operating system would still send what is in its buffer.</summary>
+    /// <summary>The client must reset the connection. After a normal close, the operating system would still send the put.</summary>
     [NetworkFact]
     public async Task Put_on_an_abandoned_connection_does_not_arrive_when_the_network_is_back()
     {
@@ -166,10 +166,11 @@ public class NetworkTests(ITestOutputHelper print)
 
         network.Set(0, 1, Way.Cut);
         var repeated = client.Raw.PutAsync(key, "repeated"u8.ToArray());
-        // With more batches after the put's, and a slow network, the store would get the put well before it learns that the connection is closed.
+        // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between the two, and the slow network
+        // below delays them. The pause keeps them out of the first put's batch.
         await Task.Delay(TimeSpan.FromMilliseconds(100));
         var others = Task.WhenAll(Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000])));
-        // The pauses between TCP's retransmissions grow meanwhile, so the next connection is faster than the abandoned one.
+        // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before the abandoned one would.
         var attempts = new HashSet<int>();
         await Eventually.TrueAsync(
             () =>
