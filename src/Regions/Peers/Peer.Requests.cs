@@ -65,7 +65,10 @@ internal sealed partial class Peer
             return;
         }
 
-        if (Check(request) is { } error)
+        var error = Check(request);
+        if (TryHold(request, error))
+            return;
+        if (error is not null)
         {
             Reply(request, error);
             return;

@@ -119,7 +119,8 @@ internal sealed partial class Peer
     /// <summary>The region's leader; null if none is known.</summary>
     public MetaPeer? Leader => _raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, _raft.LeaderId);
 
-    public bool HasOutput => _out is not null || _raft.HasReady || _openBatch.Count > 0 || _newReads.Count > 0 || _mustAsk || Scheduler.HasOutput;
+    public bool HasOutput =>
+        _out is not null || _raft.HasReady || _openBatch.Count > 0 || _newReads.Count > 0 || _mustAsk || Scheduler.HasOutput || MustReleaseHeld;
 
     private PeerOutput Out => _out ??= new PeerOutput();
 
@@ -131,6 +132,8 @@ internal sealed partial class Peer
     {
         if (State == PeerState.Tombstone || IsAsleep)
             return;
+        if (IsBetweenLeaders)
+            _ticksBetweenLeaders = Math.Min(_ticksBetweenLeaders + 1, MaxHoldTicks);
         _raft.Tick(now);
         FailExpired(now);
         Scheduler.Tick(now);
@@ -162,7 +165,7 @@ internal sealed partial class Peer
             // Each of these does something in every tick.
             if (!IsInitialized || State != PeerState.Normal || Self.Role == PeerRole.Learner || _handsOver || _merge is not null || MergeToStore != 0
                 || !Scheduler.IsIdle || _questions.Count + _readsWithoutIndex.Count + _splitsWithoutIds + _mergesToCheck > 0
-                || _raft.IgnoredMembers.Count > 0 || (!IsLeader && _proposals.Count > 0))
+                || _raft.IgnoredMembers.Count > 0 || (!IsLeader && _proposals.Count > 0) || _held is not null)
                 return 0;
             return Math.Max(0, Math.Min(_raft.IdleTicks, IsLeader ? TicksUntilAsk : TicksUntilCall));
         }
@@ -177,6 +180,7 @@ internal sealed partial class Peer
     /// <summary>Returns everything that the caller has to do, as accumulated since the last call.</summary>
     public PeerOutput TakeOutput(TimeSpan now)
     {
+        ReleaseHeld(now);
         ProposeOpenBatch();
         AskForReadIndex(now);
         var couldPersist = _persisting is null;
@@ -282,7 +286,7 @@ internal sealed partial class Peer
     /// </summary>
     public void FailAll(string why)
     {
-        foreach (var request in TakeNeverProposed())
+        foreach (var request in TakeNeverProposed().Concat(TakeHeld()))
             Reply(request, RegionErrors.NotLeader(Region.Id, null));
         FailProposals(why);
     }

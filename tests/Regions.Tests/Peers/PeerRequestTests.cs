@@ -70,21 +70,6 @@ public sealed class PeerRequestTests
         Assert.Equal(leader.Peer.Self.Id, get.Outcome.Error!.NotLeader.Leader.Id);
     }
 
-    /// <summary>Clients then ask the other peers. If the leader said that it is busy, some clients would give up.</summary>
-    [Fact]
-    public void Write_during_a_leadership_transfer_gets_a_NotLeader_error_without_a_leader()
-    {
-        var cluster = new PeerCluster(3);
-        var leader = cluster.Elect();
-        var next = cluster.Replicas.First(r => !r.Peer.IsLeader);
-        cluster.CutOff(next.StoreId);
-        cluster.Submit(leader, new TestTransfer(leader.Context(), next.Peer.Self));
-        var put = TestWrite.Put(leader, "a", "1");
-        cluster.Submit(leader, put);
-        Assert.Equal(RegionErrorKind.NotLeader, put.Outcome.Kind);
-        Assert.Null(put.Outcome.Error!.NotLeader.Leader);
-    }
-
     [Fact]
     public void Oversized_entry_is_refused_with_its_size()
     {
