@@ -13,7 +13,7 @@ public sealed class GrpcurlTests
     public async Task Grpcurl_lists_and_calls_the_services_on_the_client_ports()
     {
         var offset = PlaygroundProcess.FreePortOffset();
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --api v1", offset);
+        await using var playground = await QuietPlayground.StartAsync("v1", offset);
         var (pds, stores, _) = ClusterPorts.At(offset);
 
         var services = (await RunAsync(pds[0], "list")).Split('\n');

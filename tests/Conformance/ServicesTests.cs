@@ -29,7 +29,7 @@ public sealed class ServicesTests(ServicesTests.Cluster cluster) : IClassFixture
         public async Task InitializeAsync()
         {
             var offset = PlaygroundProcess.FreePortOffset();
-            await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --api v1", offset);
+            await using var playground = await QuietPlayground.StartAsync("v1", offset);
             var (pds, stores, statuses) = ClusterPorts.At(offset);
             if (NodePackages.Unavailable is null)
             {

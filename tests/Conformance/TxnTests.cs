@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests clients of transactions on a default playground (the cases are in node/txn.js, calls.js and gc.js, and in python/txn.py), and on one of API
+/// Tests clients of transactions on a playground of API mode v2 (the cases are in node/txn.js, calls.js and gc.js, and in python/txn.py), and on one of API
 /// mode v1 (node/txnv1.js).
 /// </summary>
 public sealed class TxnTests(TxnTests.Runs runs) : IClassFixture<TxnTests.Runs>
@@ -47,17 +47,17 @@ public sealed class TxnTests(TxnTests.Runs runs) : IClassFixture<TxnTests.Runs>
 
         public async Task InitializeAsync()
         {
-            await RunAsync("--ephemeral", "txn.js", "txn.py", "calls.js", "gc.js");
-            await RunAsync("--ephemeral --api v1", "txnv1.js");
+            await RunAsync("v2", "txn.js", "txn.py", "calls.js", "gc.js");
+            await RunAsync("v1", "txnv1.js");
         }
 
-        private async Task RunAsync(string arguments, params string[] programs)
+        private async Task RunAsync(string api, params string[] programs)
         {
             var possible = programs.Where(ProgramRun.IsPossible).ToList();
             if (possible.Count == 0)
                 return;
             var offset = PlaygroundProcess.FreePortOffset();
-            await using var playground = await PlaygroundProcess.StartAsync(arguments, offset);
+            await using var playground = await QuietPlayground.StartAsync(api, offset);
             var (pds, stores, _) = ClusterPorts.At(offset);
             foreach (var program in possible)
                 Of.Add(program, await ProgramRun.OfAsync(program, new { pds, stores, files = Files() }));

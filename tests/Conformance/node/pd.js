@@ -399,6 +399,7 @@ test('lists of regions by HTTP', async () => {
 
 test('schedulers by HTTP', async () => {
   const [first, second] = await storeIds();
+  await succeeds('POST', 'schedulers', { name: 'balance-leader-scheduler' });
   const before = await show('schedulers');
   const added = async () => (await show('schedulers')).filter(name => !before.includes(name)).sort();
   const evict = 'evict-leader-scheduler';
@@ -426,13 +427,13 @@ test('schedulers by HTTP', async () => {
   await fails(404, /not found/, 'POST', 'schedulers/nonsense', { delay: 1 });
   for (const name of ['all', `${evict}-${first}`]) await fails(404, /not found/, 'DELETE', `schedulers/${name}`);
   assert.deepEqual(await show('schedulers'), before);
+  await succeeds('DELETE', 'schedulers/balance-leader-scheduler');
 });
 
 test('operators by HTTP', async () => {
   const ids = await storeIds();
   const regionOf = text => show(`region/key/${text}`);
   const add = async body => (await http('POST', 'operators', body))[0] === 200;
-  await succeeds('POST', 'schedulers/all', { delay: 600 });
   const split = { name: 'split-region', region_id: (await regionOf('p3')).id, policy: 'usekey', keys: [hex('p3')] };
   await fails(400, /needs the policy usekey/, 'POST', 'operators', { ...split, policy: 'scan' });
   await fails(400, /not hexadecimal/, 'POST', 'operators', { ...split, keys: ['p3'] });
@@ -468,7 +469,6 @@ test('operators by HTTP', async () => {
   const target = (await regionOf('p2')).id;
   await until('the merge has begun', () => add({ name: 'merge-region', source_region_id: id, target_region_id: target }));
   await until('the merge has ended', async () => (await regionOf('p3'))?.id === target);
-  await succeeds('POST', 'schedulers/all', { delay: 0 });
 });
 
 test('placement rules by HTTP', async () => {

@@ -4,8 +4,8 @@
 
 const assert = require('node:assert/strict');
 const { run, test } = require('./harness.js');
-const { store, call, ask, key, raw, close } = require('./cluster.js');
-const { at, commit, get, kv, memcomparable, prewrite, put, timestamp } = require('./transactions.js');
+const { ask, key, raw, close } = require('./cluster.js');
+const { commit, get, kv, memcomparable, prewrite, put, timestamp } = require('./transactions.js');
 
 const starts = async () => (await ask('ScanRegions', { limit: 0 })).regions.map(r => r.region.start_key);
 
@@ -16,9 +16,8 @@ test('regions are split by PD before anybody has written', async () => {
 });
 
 test('regions are split by their leader', async () => {
-  const { address, context } = await at('table');
-  const split = await call(store(address), 'SplitRegion', { context, split_keys: [key('t')] });
-  assert.deepEqual([split.region_error, split.errors, split.regions.length], [null, [], 2]);
+  const split = await kv('SplitRegion', 'table', { split_keys: [key('t')] });
+  assert.deepEqual([split.errors, split.regions.length], [[], 2]);
   assert.deepEqual(split.regions[1].start_key, memcomparable('t'));
 });
 
