@@ -12,6 +12,7 @@ internal sealed partial class Peer
     /// <summary>Requests that have had no effect yet. Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
     private List<RegionRequest>? _held;
 
+    /// <summary>How long the current change of the leader has lasted, up to <see cref="MaxHoldTicks"/>; 0 if there is none.</summary>
     private int _ticksBetweenLeaders;
 
     private bool IsBetweenLeaders => _raft.LeaderId == 0 || _raft.IsTransferring;
@@ -20,18 +21,19 @@ internal sealed partial class Peer
 
     private bool MustReleaseHeld => _held is not null && !ExpectsLeader;
 
-    /// <summary>Holds a read or write of keys that only the change of the leader keeps from being served. A leader still reads during its transfer.</summary>
+    /// <summary>Holds a read or a write that would be refused for lack of a leader. During a transfer, the old leader still serves reads.</summary>
     /// <param name="refusal">The result of <see cref="Check"/>.</param>
     private bool TryHold(RegionRequest request, Protocol.Errorpb.Error? refusal)
     {
         if (!ExpectsLeader || request is not (ReadRequest or WriteRequest or LatchedRequest) || _held?.Count >= _config.MaxPendingRequests)
             return false;
-        if (refusal is null ? request is ReadRequest : refusal.NotLeader is null)
-            return false;
-        (_held ??= []).Add(request);
-        return true;
+        var lacksLeader = refusal is null ? request is not ReadRequest : refusal.NotLeader is not null;
+        if (lacksLeader)
+            (_held ??= []).Add(request);
+        return lacksLeader;
     }
 
+    /// <summary>Submits the held requests again if the change of the leader has ended, or has taken too long.</summary>
     private void ReleaseHeld(TimeSpan now)
     {
         if (!IsBetweenLeaders)
