@@ -12,6 +12,9 @@ internal sealed partial class Peer
     /// <summary>Requests that have had no effect yet. Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
     private List<RegionRequest>? _held;
 
+    /// <summary>The size of the blind writes in <see cref="_held"/>. Invariant: at most <see cref="PeerConfig.MaxPendingBytes"/>.</summary>
+    private long _heldBytes;
+
     /// <summary>How long the current change of the leader has lasted, up to <see cref="MaxHoldTicks"/>; 0 if there is none.</summary>
     private int _ticksBetweenLeaders;
 
@@ -25,12 +28,14 @@ internal sealed partial class Peer
     /// <param name="refusal">The result of <see cref="Check"/>.</param>
     private bool TryHold(RegionRequest request, Protocol.Errorpb.Error? refusal)
     {
-        if (!ExpectsLeader || request is not (ReadRequest or WriteRequest or LatchedRequest) || _held?.Count >= _config.MaxPendingRequests)
+        if (!ExpectsLeader || request is not (ReadRequest or WriteRequest or LatchedRequest))
             return false;
         var lacksLeader = refusal is null ? request is not ReadRequest : refusal.NotLeader is not null;
-        if (lacksLeader)
-            (_held ??= []).Add(request);
-        return lacksLeader;
+        if (!lacksLeader || _held?.Count >= _config.MaxPendingRequests || _heldBytes + BytesOf(request) > _config.MaxPendingBytes)
+            return false;
+        (_held ??= []).Add(request);
+        _heldBytes += BytesOf(request);
+        return true;
     }
 
     /// <summary>Submits the held requests again if the change of the leader has ended, or has taken too long.</summary>
@@ -47,7 +52,7 @@ internal sealed partial class Peer
     private List<RegionRequest> TakeHeld()
     {
         var held = _held ?? [];
-        _held = null;
+        (_held, _heldBytes) = (null, 0);
         return held;
     }
 }

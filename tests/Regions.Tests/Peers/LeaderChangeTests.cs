@@ -82,12 +82,14 @@ public sealed class LeaderChangeTests
         Assert.False(put.Outcome.IsSettled);
     }
 
-    [Fact]
-    public void Held_requests_are_limited_in_number()
+    [Theory]
+    [InlineData(2, 1_000_000)]
+    [InlineData(100, 2_500)]
+    public void Held_requests_are_limited_in_number_and_bytes(int maxRequests, int maxBytes)
     {
-        var cluster = new PeerCluster(3, c => c with { MaxPendingRequests = 2 });
+        var cluster = new PeerCluster(3, c => c with { MaxPendingRequests = maxRequests, MaxPendingBytes = maxBytes });
         var (leader, _) = BeginSlowTransfer(cluster);
-        var puts = Enumerable.Range(0, 3).Select(i => TestWrite.Put(leader, $"k{i}", "v")).ToArray();
+        var puts = Enumerable.Range(0, 3).Select(i => TestWrite.Put(leader, $"k{i}", new string('v', 1_000))).ToArray();
         cluster.Submit(leader, puts);
         Assert.Equal([null, null, RegionErrorKind.NotLeader], puts.Select(p => p.Outcome.Kind));
     }
