@@ -43,6 +43,8 @@ internal sealed partial class FakeCluster : ITransport
         _leaderStores[1] = 1;
     }
 
+    public ICallerQueue Callers { get; set; } = new InlineCallerQueue();
+
     public delegate Task<IRegionResponse?> KvHandler(string address, IRegionRequest request, Delivery delivery, CancellationToken attempt);
 
     public delegate Task<IPdResponse?> PdHandler(string address, IPdRequest request, CancellationToken attempt);

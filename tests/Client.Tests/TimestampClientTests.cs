@@ -43,23 +43,25 @@ public class TimestampClientTests
     }
 
     [Fact]
-    public async Task Caller_that_asked_slightly_early_waits_for_the_next_request_at_most_once()
+    public async Task Callers_that_are_answered_together_share_their_next_request()
     {
+        var turns = new ManualCallerQueue();
+        _cluster.Callers = turns;
         var admin = await ConnectAsync();
-        var (begin, middle) = (new TaskCompletionSource<IPdResponse?>(), new TaskCompletionSource<IPdResponse?>());
-        _cluster.OnPd = (_, _, _) => begin.Task;
-        var first = admin.GetTimestampAsync();
-        var many = Enumerable.Range(0, 3).Select(_ => admin.GetTimestampAsync()).ToList();
-        _cluster.OnPd = (_, _, _) => middle.Task;
-        begin.SetResult(null);
-        await PassUntilAsync(() => Counts.Count() == 2);
-        var more = Enumerable.Range(0, 20).Select(_ => admin.GetTimestampAsync()).ToList();
-        _cluster.OnPd = null;
-        middle.SetResult(null);
-        Assert.Equal(First + 1, await first);
-        Assert.Equal(new[] { First + 2, First + 3, First + 4 }, await Task.WhenAll(many));
-        Assert.Equal(First + 5, (await Task.WhenAll(more))[0]);
-        Assert.Equal([1u, 4u, 20u], Counts);
+        _time.Run(() =>
+        {
+            var callers = Task.WhenAll(Enumerable.Range(0, 20).Select(_ => AskTwiceAsync()));
+            while (turns.TryDequeue(out var turn))
+                turn();
+            return callers;
+        });
+        Assert.Equal([20u, 20u], Counts);
+
+        async Task AskTwiceAsync()
+        {
+            await admin.GetTimestampAsync().ConfigureAwait(false);
+            await admin.GetTimestampAsync().ConfigureAwait(false);
+        }
     }
 
     [Fact]
@@ -73,8 +75,8 @@ public class TimestampClientTests
         _cluster.OnPd = null;
         gate.SetResult(null);
         var firsts = await Task.WhenAll(one, three, another, most);
-        Assert.Equal([First + 1, First + 2, First + 5, First + 6], firsts);
-        Assert.Equal([1u, 5u, 1u << 18], Counts);
+        Assert.Equal([First, First + 1, First + 4, First + 5], firsts);
+        Assert.Equal([1u, 4u, 1u << 18], Counts);
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => admin.GetTimestampsAsync(0));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => admin.GetTimestampsAsync((1 << 18) + 1));
     }
@@ -175,5 +177,12 @@ public class TimestampClientTests
     {
         var options = new TikvClientOptions { TimeProvider = _time, Random = new Random(1), CallTimeout = TimeSpan.FromSeconds(10) };
         return new AdminApi(await ClusterConnection.OpenAsync(Endpoint.ParseList("n1:1"), _ => _cluster, options, default));
+    }
+
+    private sealed class ManualCallerQueue : Queue<Action>, ICallerQueue
+    {
+        public void AddCaller(Action resume) => Enqueue(resume);
+
+        public void AddSender(Action send) => Enqueue(send);
     }
 }

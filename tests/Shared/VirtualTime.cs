@@ -19,8 +19,6 @@ internal sealed class VirtualTime : TimeProvider
         get { lock (_lock) return _timers.Count; }
     }
 
-    public bool IsDue => NextDue() is not null;
-
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
     public override long GetTimestamp()

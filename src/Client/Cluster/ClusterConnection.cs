@@ -105,7 +105,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         var txnKeys = new TxnKeySpace(identity.ApiVersion, options.Keyspace);
         _identified = new Identified(
             keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
-            new RegionRouter(txnKeys, Pd, _transport, Environment), new TimestampClient(Pd, Environment));
+            new RegionRouter(txnKeys, Pd, _transport, Environment), new TimestampClient(Pd, _transport.Callers, Environment));
     }
 
     private sealed record Identified(

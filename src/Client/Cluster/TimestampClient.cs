@@ -1,3 +1,4 @@
+using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Routing;
@@ -7,13 +8,8 @@ namespace TiKvActors.Client.Cluster;
 /// <summary>
 /// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that asked before it was sent; later
 /// callers are served by the next request. So a timestamp is always greater than every timestamp that PD issued before the call. Thread-safe.
-/// <para>
-/// Callers whose writes are answered together ask for their next timestamps together. The request of the first one, however, is sent before the
-/// others arrive. In that case the first caller waits for the next request, too. Otherwise it would commit slightly earlier than the others, with a
-/// log entry of its own, which costs as much as one entry for all of them.
-/// </para>
 /// </summary>
-internal sealed class TimestampClient(PdClient pd, ClientEnvironment environment)
+internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
 {
     private readonly Lock _lock = new();
     private List<Waiter> _waiting = [];
@@ -33,7 +29,7 @@ internal sealed class TimestampClient(PdClient pd, ClientEnvironment environment
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public Task<ulong> GetAsync(int count, Call call)
     {
-        var waiter = new Waiter(count, call, environment.Time.GetTimestamp());
+        var waiter = new Waiter(count, call, environment.Time.GetTimestamp(), callers);
         bool isFirst;
         lock (_lock)
         {
@@ -42,8 +38,9 @@ internal sealed class TimestampClient(PdClient pd, ClientEnvironment environment
             _isAsking = true;
         }
 
+        // Let the callers that were answered together with this one share its request. They then also commit together, in one log entry.
         if (isFirst)
-            _ = ServeAsync();
+            callers.AddSender(() => _ = ServeAsync());
         return waiter.Task;
     }
 
@@ -100,30 +97,11 @@ internal sealed class TimestampClient(PdClient pd, ClientEnvironment environment
         if (response.Timestamp is not { } highest || response.Count != count)
             throw call.Refused($"PD returned {response.Count} timestamps instead of {count}: does it run another version?");
         _latest = new Reading(highest.Physical, environment.Time.GetTimestamp());
-        if (WaitsForOthers(batch))
-            return;
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
         {
             waiter.Succeed((ulong)next);
             next += waiter.Count;
-        }
-    }
-
-    /// <summary>
-    /// Returns true if the callers of this batch should wait for the next request, together with the many callers that have arrived in the meantime.
-    /// The timestamps of this answer are then not used. A caller waits like this at most once.
-    /// </summary>
-    private bool WaitsForOthers(List<Waiter> batch)
-    {
-        lock (_lock)
-        {
-            if (batch[0].HasWaited || _waiting.Count <= 2 * batch.Count)
-                return false;
-            foreach (var waiter in batch)
-                waiter.HasWaited = true;
-            _waiting.InsertRange(0, batch);
-            return true;
         }
     }
 
@@ -142,13 +120,13 @@ internal sealed class TimestampClient(PdClient pd, ClientEnvironment environment
 
     private sealed record Reading(long Physical, long At);
 
-    private sealed class Waiter : TaskCompletionSource<ulong>
+    private sealed class Waiter : QueuedResult<ulong>
     {
         private readonly Call _call;
         private readonly CancellationTokenRegistration _cancelled;
 
-        public Waiter(int count, Call call, long since)
-            : base(TaskCreationOptions.RunContinuationsAsynchronously)
+        public Waiter(int count, Call call, long since, ICallerQueue callers)
+            : base(callers)
         {
             (Count, _call, Since) = (count, call, since);
             _cancelled = call.Cancellation.UnsafeRegister(static self => ((Waiter)self!).OnCancelled(), this);
@@ -158,21 +136,8 @@ internal sealed class TimestampClient(PdClient pd, ClientEnvironment environment
 
         public long Since { get; }
 
-        /// <summary>True if the caller has already waited for callers that came later.</summary>
-        public bool HasWaited { get; set; }
+        protected override void OnResuming() => _cancelled.Unregister();
 
-        public void Succeed(ulong timestamp)
-        {
-            _cancelled.Unregister();
-            TrySetResult(timestamp);
-        }
-
-        public void Fail(Exception why)
-        {
-            _cancelled.Unregister();
-            TrySetException(why);
-        }
-
-        private void OnCancelled() => TrySetException(_call.Cancelled());
+        private void OnCancelled() => Fail(_call.Cancelled());
     }
 }

@@ -18,6 +18,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     private readonly ConcurrentDictionary<string, Lazy<Pd>> _pds = new();
     private volatile bool _isClosed;
 
+    public ICallerQueue Callers { get; } = new CallerQueue();
+
     public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
     {
         if (_isClosed)
@@ -32,7 +34,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         var connection = store.ConnectionFor(request);
         if (!BatchCommandsCases.HasCase(request))
             return CallAsync(store, connection, request, delivery, attempt);
-        var streamed = new StreamedRequest(request, delivery, store.Pending, connection);
+        var streamed = new StreamedRequest(request, delivery, store.Pending, connection, Callers);
         // This registration is not undone, because the token ends with the attempt.
         attempt.Token.UnsafeRegister(static (streamed, token) => ((StreamedRequest)streamed!).GiveUp(token), streamed);
         connection.Send(streamed);
@@ -70,7 +72,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
     private static NodeUnreachableException Closed(string address) => new(address, "the client was closed");
 
-    private Store NewStore(string address) => new(address, _connector, options);
+    private Store NewStore(string address) => new(address, _connector, options, Callers);
 
     private sealed class Pd(GrpcConnection connection)
     {
@@ -86,12 +88,13 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         private readonly Lazy<StoreConnection> _scans;
         private readonly Lazy<StoreConnection> _locks;
 
-        public Store(string address, GrpcConnector connector, TikvClientOptions options)
+        public Store(string address, GrpcConnector connector, TikvClientOptions options, ICallerQueue callers)
         {
             Pending = new PendingLimit(options.MaxPendingRequests);
-            (_reads, _writes, _scans, _locks) = (NewConnection(), NewConnection(), NewConnection(), NewConnection());
+            (_reads, _writes, _scans, _locks) = (NewConnection(isPipelined: true), NewConnection(), NewConnection(), NewConnection());
 
-            Lazy<StoreConnection> NewConnection() => new(() => new StoreConnection(connector, address, options));
+            Lazy<StoreConnection> NewConnection(bool isPipelined = false) =>
+                new(() => new StoreConnection(connector, address, options, callers, isPipelined));
         }
 
         public PendingLimit Pending { get; }

@@ -6,6 +6,9 @@ namespace TiKvActors.Client.Transport;
 /// <summary>Sends requests to nodes and returns their answers. Thread-safe.</summary>
 internal interface ITransport : IStoreTransport, IAsyncDisposable
 {
+    /// <summary>The queue through which answered callers resume.</summary>
+    ICallerQueue Callers { get; }
+
     /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>
     /// <param name="address">HOST:PORT of a node's PD port.</param>
     /// <param name="delivery">Shows, after an exception, whether the node may have received the request.</param>

@@ -15,16 +15,19 @@ namespace TiKvActors.Client.Transport;
 /// </summary>
 internal sealed class StoreConnection : IAsyncDisposable
 {
-    /// <summary>The number of batches among which the requests in progress are spread under load. See <see cref="GatherAsync"/>.</summary>
-    private const int BatchesUnderWay = 3;
+    /// <summary>The number of batches among which a pipelined connection spreads the requests in progress.</summary>
+    private const int PipelinedBatches = 3;
 
-    private static readonly TimeSpan _gatherTime = TimeSpan.FromMilliseconds(1);
+    /// <summary>A pipelined connection doesn't split fewer requests than this: another batch would cost more than it saves.</summary>
+    private const int MinPipelinedBatch = 16;
 
     private readonly GrpcConnector _connector;
     private readonly string _address;
     private readonly TikvClientOptions _options;
+    private readonly ICallerQueue _callers;
+    private readonly bool _isPipelined;
     private readonly Channel<StreamedRequest> _waiting =
-        Channel.CreateUnbounded<StreamedRequest>(new UnboundedChannelOptions { SingleReader = true });
+        Channel.CreateUnbounded<StreamedRequest>(new UnboundedChannelOptions { SingleReader = true, AllowSynchronousContinuations = true });
 
     private readonly ConcurrentDictionary<ulong, StreamedRequest> _unanswered = new();
     private readonly NodeSilence _silence = new();
@@ -35,14 +38,18 @@ internal sealed class StoreConnection : IAsyncDisposable
     private volatile bool _isClosed;
     private ulong _lastId;
     private int _queued;
-    private int _underWay;
+    private int _inProgress;
     private TaskCompletionSource? _gathered;
     private int _calls;
     private int _isWatched;
 
-    public StoreConnection(GrpcConnector connector, string address, TikvClientOptions options)
+    /// <param name="isPipelined">
+    /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This suits point reads. Writes are
+    /// faster in large batches, because the writes of a batch share a log entry.
+    /// </param>
+    public StoreConnection(GrpcConnector connector, string address, TikvClientOptions options, ICallerQueue callers, bool isPipelined)
     {
-        (_connector, _address, _options) = (connector, address, options);
+        (_connector, _address, _options, _callers, _isPipelined) = (connector, address, options, callers, isPipelined);
         _connection = new GrpcConnection(connector, address);
         _watchInterval = options.SilenceTimeout / NodeSilence.Questions;
         _watch = new Timer(static self => ((StoreConnection)self!).CheckSilence(), this, Timeout.Infinite, Timeout.Infinite);
@@ -51,16 +58,18 @@ internal sealed class StoreConnection : IAsyncDisposable
 
     private bool IsAwaited => Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
 
-    private bool HasFullBatch => Volatile.Read(ref _queued) >= Math.Min(Volatile.Read(ref _underWay) / BatchesUnderWay, _options.MaxBatchRequests);
+    private bool HasFullBatch => Volatile.Read(ref _queued) >= Math.Min(
+        _options.MaxBatchRequests, _isPipelined ? Math.Max(MinPipelinedBatch, Volatile.Read(ref _inProgress) / PipelinedBatches) : int.MaxValue);
 
-    /// <summary>Sends a request in a batch.</summary>
+    /// <summary>Sends a request in a batch. If the request fills the batch, the calling thread starts to write it, without blocking.</summary>
     public void Send(StreamedRequest request)
     {
+        Interlocked.Increment(ref _inProgress);
         Interlocked.Increment(ref _queued);
         if (!_waiting.Writer.TryWrite(request))
             request.Fail(Closed());
         if (HasFullBatch)
-            EndGathering();
+            Interlocked.Exchange(ref _gathered, null)?.TrySetResult();
         Watch();
     }
 
@@ -89,6 +98,9 @@ internal sealed class StoreConnection : IAsyncDisposable
         if (request.Id != 0)
             _unanswered.TryRemove(request.Id, out _);
     }
+
+    /// <summary>Must be called once for each request that was passed to <see cref="Send"/>, whatever its outcome.</summary>
+    public void OnCallerResuming() => Interlocked.Decrement(ref _inProgress);
 
     public async ValueTask DisposeAsync()
     {
@@ -154,28 +166,17 @@ internal sealed class StoreConnection : IAsyncDisposable
             failure = e;
         }
 
-        Volatile.Write(ref _underWay, 0);
         Fail(_isClosed ? Closed() : connection.Unreachable(failure ?? new IOException("the stream has ended")), includingWaiting: !isConnected);
     }
 
-    /// <summary>
-    /// Waits for more requests while many others are in progress. Callers that are answered together usually send their next requests together, and a
-    /// single request costs both sides as much as a batch. The wait ends as soon as the batch is full. It also ends after a millisecond, so requests that
-    /// a store answers late do not hold up others.
-    /// </summary>
-    private async ValueTask GatherAsync()
+    /// <summary>Lets the callers that have just been answered add their next requests. Completes earlier if one of them fills the batch.</summary>
+    private Task GatherAsync()
     {
-        if (HasFullBatch)
-            return;
-        var gathered = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Interlocked.Exchange(ref _gathered, gathered);
-        // The batch may have become full before the other threads could see the wait.
-        if (HasFullBatch)
-            return;
-        await Task.WhenAny(gathered.Task, Task.Delay(_gatherTime)).ConfigureAwait(false);
+        var gathered = new TaskCompletionSource();
+        Volatile.Write(ref _gathered, gathered);
+        _callers.AddSender(() => gathered.TrySetResult());
+        return gathered.Task;
     }
-
-    private void EndGathering() => Interlocked.Exchange(ref _gathered, null)?.SetResult();
 
     private static bool IsEndOfStream(Exception e) =>
         e is RpcException or OperationCanceledException or ObjectDisposedException or InvalidOperationException or IOException;
@@ -192,13 +193,12 @@ internal sealed class StoreConnection : IAsyncDisposable
             bytes += next.Request.CalculateSize();
             next.Id = ++_lastId;
             _unanswered.TryAdd(next.Id, next);
-            if (next.Task.IsCompleted)
+            if (next.IsDecided)
                 Forget(next);
             batch.RequestIds.Add(next.Id);
             batch.Requests.Add(BatchCommandsCases.ToRequest(next.Request));
         }
 
-        Interlocked.Add(ref _underWay, batch.RequestIds.Count);
         return batch;
     }
 
@@ -211,9 +211,6 @@ internal sealed class StoreConnection : IAsyncDisposable
             {
                 _silence.Heard();
                 Take(answers.Current);
-                Interlocked.Add(ref _underWay, -answers.Current.RequestIds.Count);
-                if (HasFullBatch)
-                    EndGathering();
             }
         }
         finally
@@ -229,7 +226,7 @@ internal sealed class StoreConnection : IAsyncDisposable
             if (!_unanswered.TryRemove(batch.RequestIds[i], out var request))
                 continue;
             if (batch.Responses[i].Message() is IRegionResponse response)
-                request.Answer(response);
+                request.Succeed(response);
             else
                 request.Fail(new NodeUnreachableException(
                     _address, $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: does it run another version?"));

@@ -35,6 +35,8 @@ internal sealed class ActorClient : ITransport
             _nodes.TryRemove(node);
     }
 
+    public ICallerQueue Callers { get; } = new CallerQueue();
+
     public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
     {
         request.Context.MaxResponseBytes = MaxResponseBytes;

@@ -61,6 +61,26 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Caller_that_blocks_after_its_answer_does_not_hold_up_other_requests()
+    {
+        var held = Hold("held");
+        using var unblocked = new ManualResetEventSlim();
+        var isBlocked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var blocking = _transport.SendAsync(_server.Address, Get("held"), new Delivery(), Attempt()).ContinueWith(
+            _ =>
+            {
+                isBlocked.SetResult();
+                return unblocked.Wait(_patience);
+            },
+            default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        held.Released.SetResult();
+        await isBlocked.Task.WaitAsync(_patience);
+        await GetAsync("k").WaitAsync(_patience);
+        unblocked.Set();
+        Assert.True(await blocking);
+    }
+
+    [Fact]
     public async Task Cancelled_request_may_have_arrived_and_makes_room_for_the_next_one()
     {
         await using var transport = new GrpcTransport(new TikvClientOptions { MaxPendingRequests = 1 });
