@@ -103,7 +103,10 @@ public sealed class TikvHost : IAsyncDisposable
                 await tikv.Started.ConfigureAwait(false);
             if (grpc.Enabled)
             {
-                var clients = await GrpcNode.StartAsync(() => host._system, grpc).ConfigureAwait(false);
+                // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
+                var clients = await Task.Factory.StartNew(
+                        () => GrpcNode.StartAsync(() => host._system, grpc), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+                    .Unwrap().ConfigureAwait(false);
                 host.Clients = clients;
                 host.Access = new ClientAccess(clients, new TikvClientOptions { Tls = grpc.Common.Tls.ForClients() });
             }
