@@ -216,7 +216,7 @@ test('1024 streams a connection, and pings answered', async () => {
 
 test('two thousand calls at once', async () => {
   const seen = await Promise.all(Array.from({ length: 2000 }, (_, i) => unary(plain, { payload: Buffer.from(String(i)) })));
-  seen.forEach((s, i) => assert.equal(s.messages[0]?.payload.toString(), String(i)));
+  seen.forEach((s, i) => assert.equal(s.messages[0]?.payload.toString(), String(i), `call ${i}: status ${s.code}, ${s.details}`));
 });
 
 test('a client that does not read slows its stream only', async () => {
