@@ -9,6 +9,7 @@ namespace TiKvActors.Conformance;
 internal static class QuietPlayground
 {
     /// <param name="api">The API mode.</param>
-    public static Task<PlaygroundProcess> StartAsync(string api, int portOffset) =>
-        PlaygroundProcess.StartAsync($"--ephemeral --api {api} --set tikv.pd.schedulers=[]", portOffset);
+    /// <param name="arguments">Additional arguments for the playground.</param>
+    public static Task<PlaygroundProcess> StartAsync(string api, int portOffset, string arguments = "") =>
+        PlaygroundProcess.StartAsync($"--ephemeral --api {api} --set tikv.pd.schedulers=[] {arguments}", portOffset);
 }

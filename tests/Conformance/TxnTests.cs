@@ -57,7 +57,8 @@ public sealed class TxnTests(TxnTests.Runs runs) : IClassFixture<TxnTests.Runs>
             if (possible.Count == 0)
                 return;
             var offset = PlaygroundProcess.FreePortOffset();
-            await using var playground = await QuietPlayground.StartAsync(api, offset);
+            // Some cases make other calls while a lock request waits. That wait must last until they end it, not for the default of a second.
+            await using var playground = await QuietPlayground.StartAsync(api, offset, "--set tikv.region.max-lock-wait=20s");
             var (pds, stores, _) = ClusterPorts.At(offset);
             foreach (var program in possible)
                 Of.Add(program, await ProgramRun.OfAsync(program, new { pds, stores, files = Files() }));

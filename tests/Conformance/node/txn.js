@@ -96,9 +96,9 @@ test('the same in BatchCommands', async () => {
 test('who waits for whose lock', async () => {
   const [first, second] = [await timestamp(), await timestamp()];
   const lock = (start, wait) => kv('KvPessimisticLock', 'queue', { start_version: start, for_update_ts: start, primary_lock: key('queue'),
-    lock_ttl: '3000', wait_timeout: wait, mutations: [{ op: 'PessimisticLock', key: key('queue') }] });
+    lock_ttl: '20000', wait_timeout: wait, mutations: [{ op: 'PessimisticLock', key: key('queue') }] });
   assert.deepEqual((await lock(first, '-1')).errors, []);
-  const waits = lock(second, '1000');
+  const waits = lock(second, '20000');
   const { address } = await at('queue');
   let entries = [];
   while (entries.length === 0) ({ entries } = await call(store(address), 'GetLockWaitInfo', {}));
@@ -107,7 +107,7 @@ test('who waits for whose lock', async () => {
   // After the wait, clients repeat the request with a newer timestamp.
   const { conflict } = (await waits).errors[0];
   assert.deepEqual([conflict.conflict_ts, conflict.conflict_commit_ts, conflict.reason], [first, '0', 'PessimisticRetry']);
-  assert.deepEqual((await lock(second, '1000')).errors, []);
+  assert.deepEqual((await lock(second, '20000')).errors, []);
   await kv('KVPessimisticRollback', 'queue', { start_version: second, for_update_ts: second, keys: [key('queue')] });
 });
 
