@@ -16,6 +16,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     /// <summary>How long a test waits before it fails, as long as <see cref="Eventually"/> does. Only a call that hangs takes so long.</summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
 
+    /// <summary>The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options of their own.</summary>
+    private static readonly TikvClientOptions _options = new() { SilenceTimeout = _patience };
+
     private GrpcServer _server = null!;
     private GrpcTransport _transport = null!;
     private GrpcServer.Handler _handler = (request, _) => Task.FromResult(Echo(request));
@@ -23,7 +26,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await GrpcServer.StartAsync((request, cancellation) => _handler(request, cancellation));
-        _transport = new GrpcTransport(new TikvClientOptions());
+        _transport = new GrpcTransport(_options);
     }
 
     public async Task DisposeAsync()
@@ -45,7 +48,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var answers = await Task.WhenAll(gets).WaitAsync(_patience);
         Assert.Equal(Enumerable.Range(0, 2000).Select(i => $"k{i:0000}"), answers.Select(r => r.Value.ToStringUtf8()));
         Assert.InRange(_server.Batches.Count, 1, 1000);
-        Assert.All(_server.Batches, batch => Assert.InRange(batch.Requests.Count, 1, new TikvClientOptions().MaxBatchRequests));
+        Assert.All(_server.Batches, batch => Assert.InRange(batch.Requests.Count, 1, _options.MaxBatchRequests));
     }
 
     [Fact]
@@ -83,7 +86,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     [Fact]
     public async Task Cancelled_request_may_have_arrived_and_makes_room_for_the_next_one()
     {
-        await using var transport = new GrpcTransport(new TikvClientOptions { MaxPendingRequests = 1 });
+        await using var transport = new GrpcTransport(new TikvClientOptions { MaxPendingRequests = 1, SilenceTimeout = _patience });
         var held = Hold("held");
         using var cancellation = new CancellationTokenSource();
         var delivery = new Delivery();
