@@ -1,10 +1,10 @@
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Runs the senders of batches after the callers that have just been answered. Thread-safe.
+/// Delays the sending of a batch until the callers that have just been answered have resumed. Thread-safe.
 /// <para>
-/// Callers that are answered together usually send their next requests together, and a single write costs a store nearly as much as a batch. The first of
-/// these callers queues a sender behind the others. The sender then finds the whole batch, without a timer.
+/// One response often answers many callers, and each of them makes its next request at once. The first of these requests schedules the sending of a
+/// batch. This queue runs the other callers first, so their requests join that batch. A single write costs a store nearly as much as a whole batch.
 /// </para>
 /// </summary>
 internal interface ICallerQueue
