@@ -103,7 +103,7 @@ internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadR
         throw new InvalidOperationException("a request for a read index reads no data: the peer itself answers it");
 }
 
-/// <summary>Blind writes: they are proposed without reading anything, and answered once they are applied.</summary>
+/// <summary>Blind writes: they are proposed without reading anything, and answered once they are certain to be applied.</summary>
 internal abstract class WriteRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     /// <summary>The writes. Keys and values are as the data engine stores them, but keys have no <c>z</c> prefix.</summary>

@@ -85,7 +85,7 @@ internal sealed partial class Peer
         }
     }
 
-    /// <summary>Ends latched requests as soon as their entry is committed. Later reads of the same keys wait until the entry is applied.</summary>
+    /// <summary>Answers writes as soon as their entry is committed. Later reads wait until the entry is applied.</summary>
     private void SettleCommitted(ulong committedIndex)
     {
         for (var node = _proposals.First; IsLeader && node is not null && node.Value.Index <= committedIndex; node = node.Next)
@@ -93,13 +93,11 @@ internal sealed partial class Peer
             var proposal = node.Value;
             if (!proposal.EndsEarly || proposal.Term != Term)
                 continue;
-            var requests = proposal.Requests.ToLookup(MayEndNow);
+            var requests = proposal.Requests.ToLookup(Scheduler.MayEndEarly);
             node.Value = proposal with { Requests = [.. requests[false]], EndsEarly = false };
             foreach (var request in requests[true])
-                Scheduler.EndStep((LatchedRequest)request, null);
+                Settle(request, null);
         }
-
-        bool MayEndNow(RegionRequest request) => request is LatchedRequest latched && Scheduler.MayEndEarly(latched);
     }
 
     private void SettleProposals(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects)

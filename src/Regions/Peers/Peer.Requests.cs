@@ -45,8 +45,7 @@ internal sealed partial class Peer
 
     /// <summary>An entry that this peer appended while it led, and the requests that wait for it.</summary>
     /// <param name="EndsEarly">
-    /// True if latched requests of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers refuse
-    /// it.
+    /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers refuse it.
     /// </param>
     private sealed record Proposal(ulong Index, ulong Term, IReadOnlyList<RegionRequest> Requests, bool EndsEarly);
 
@@ -267,7 +266,7 @@ internal sealed partial class Peer
 
         ReportProposalsGoneFromLog(result.Index);
         var isSure = _raft.HasAppliedInTerm && AppliedIndex >= _lastAdminIndex;
-        _proposals.AddLast(new Proposal(result.Index, result.Term, requests, isSure && requests.Any(r => r is LatchedRequest)));
+        _proposals.AddLast(new Proposal(result.Index, result.Term, requests, EndsEarly: isSure));
         foreach (var request in requests)
             request.MinAppliedIndex = result.Index;
     }

@@ -200,11 +200,17 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         write.Pessimistic.Count > 0 && !region.IsSplitting && !region.IsTransferring && _memoryLocks.TryTake(write.Pessimistic, region.Term);
 
     /// <summary>
-    /// Returns whether the current step of a request may end when its entry is committed, before it is applied. If the step replaces locks in memory,
-    /// those locks have to stay until then.
+    /// Returns whether a blind write, or the current step of a request, may end when its entry is committed, before it is applied. If it replaces
+    /// locks in memory, those locks have to stay until then.
     /// </summary>
-    public bool MayEndEarly(LatchedRequest request) =>
-        _latched.TryGetValue(request, out var state) && state is { Proposed: not null, Replaced.Count: 0 };
+    public bool MayEndEarly(RegionRequest request) => request switch
+    {
+        WriteRequest write => !ChangesLocks(write),
+        LatchedRequest latched => _latched.TryGetValue(latched, out var state) && state is { Proposed: not null, Replaced.Count: 0 },
+        _ => false,
+    };
+
+    private static bool ChangesLocks(WriteRequest write) => write.Mutations.Any(m => (m.Put?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
 
     /// <summary>
     /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request goes on with its next step or is answered.
@@ -426,7 +432,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// </summary>
     public void Written(WriteRequest write)
     {
-        if (_ownLocks.IsInUse && write.Mutations.Any(m => (m.Put?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily))
+        if (_ownLocks.IsInUse && ChangesLocks(write))
             _ownLocks.Clear();
         if (_memoryLocks.IsEmpty)
             return;
