@@ -1,0 +1,64 @@
+using Google.Protobuf;
+using TiKvActors.Client.Transport;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Routing;
+
+namespace TiKvActors.Client.Tests.Transport;
+
+/// <summary>Tests when a connection sends a batch. The tests decide when its sender gets a turn.</summary>
+public sealed class StoreConnectionTests
+{
+    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TikvClientOptions _options = new() { SilenceTimeout = _patience };
+
+    [Fact]
+    public async Task Requests_before_the_turn_of_the_sender_share_a_batch() =>
+        Assert.Equal([40], await BatchesOfAsync(requests: 40, isPipelined: false, runsSender: true));
+
+    [Fact]
+    public async Task Pipelined_connection_sends_a_full_batch_before_the_turn_of_the_sender() =>
+        Assert.Equal([16], await BatchesOfAsync(requests: 16, isPipelined: true, runsSender: false));
+
+    /// <returns>The number of requests in each batch that the server has received.</returns>
+    private static async Task<List<int>> BatchesOfAsync(int requests, bool isPipelined, bool runsSender)
+    {
+        await using var server = await GrpcServer.StartAsync((_, _) => Task.FromResult<IMessage>(new RawGetResponse()));
+        using var connector = new GrpcConnector(_options);
+        var callers = new HeldSender();
+        await using var connection = new StoreConnection(connector, server.Address, _options, callers, isPipelined);
+
+        var answers = new List<Task> { Send() };
+        var sender = await callers.Sender.Task.WaitAsync(_patience);
+        while (answers.Count < requests)
+            answers.Add(Send());
+        if (runsSender)
+            sender();
+        try
+        {
+            await Task.WhenAll(answers).WaitAsync(_patience);
+        }
+        finally
+        {
+            // The connection cannot close while its sender is held.
+            sender();
+        }
+
+        return [.. server.Batches.Select(batch => batch.Requests.Count).Where(count => count > 0)];
+
+        Task Send()
+        {
+            var request = new StreamedRequest(new RawGetRequest(), new Delivery(), new PendingLimit(requests), connection, callers);
+            connection.Send(request);
+            return request.Task;
+        }
+    }
+
+    private sealed class HeldSender : ICallerQueue
+    {
+        public TaskCompletionSource<Action> Sender { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public void AddCaller(Action resume) => resume();
+
+        public void AddSender(Action send) => Sender.SetResult(send);
+    }
+}
