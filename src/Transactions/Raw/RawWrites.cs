@@ -11,7 +11,7 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Transactions.Raw;
 
 /// <summary>
-/// A raw put, delete or range delete. It contains the mutations in the form in which the engine stores them, and responds when they are applied.
+/// A raw put, delete or range delete. It contains the mutations in the form in which the engine stores them.
 /// </summary>
 internal sealed class RawWrite : WriteRequest
 {
@@ -22,7 +22,7 @@ internal sealed class RawWrite : WriteRequest
     private readonly IMessage _request;
     private readonly IMessage _success;
 
-    /// <param name="success">The response to send when the mutations are applied.</param>
+    /// <param name="success">The response to send when the mutations are certain to be applied.</param>
     public RawWrite(IRegionRequest request, IMessage success, TimeSpan deadline, RequestScope scope, IReadOnlyList<Request> mutations)
         : base(request.Context, deadline)
     {

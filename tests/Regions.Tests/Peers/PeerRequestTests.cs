@@ -204,18 +204,57 @@ public sealed class PeerRequestTests
     }
 
     [Fact]
-    public void Read_waits_until_earlier_commits_are_applied()
+    public void Put_is_answered_after_its_commit_and_readable_after_its_application()
     {
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
         leader.HoldApply = true;
-        cluster.Submit(leader, TestWrite.Put(leader, "a", "1"));
+        var put = TestWrite.Put(leader, "a", "1");
+        cluster.Submit(leader, put);
+        Assert.True(put.Outcome is { IsSettled: true, Error: null });
+
         var get = TestRead.Get(leader, "a");
         cluster.Submit(leader, get);
         Assert.False(get.Outcome.IsSettled);
         leader.HoldApply = false;
         cluster.Run();
         Assert.Equal("1", get.Outcome.Result);
+    }
+
+    [Fact]
+    public void Put_behind_a_split_is_not_answered_until_it_is_refused()
+    {
+        var cluster = new PeerCluster(3);
+        var leader = cluster.Elect();
+        leader.HoldApply = true;
+        cluster.Submit(leader, new TestSplit(leader.Context(), "m"));
+        var put = TestWrite.Put(leader, "a", "1");
+        cluster.Submit(leader, put);
+        Assert.False(put.Outcome.IsSettled);
+
+        leader.HoldApply = false;
+        cluster.Run();
+        Assert.Equal(RegionErrorKind.EpochNotMatch, put.Outcome.Kind);
+    }
+
+    [Fact]
+    public void Deletion_of_locks_is_answered_after_its_application()
+    {
+        var cluster = new PeerCluster(3);
+        var leader = cluster.Elect();
+        leader.HoldApply = true;
+        var locks = new Protocol.RaftCmdpb.Request
+        {
+            CmdType = Protocol.RaftCmdpb.CmdType.DeleteRange,
+            DeleteRange = new() { Cf = "lock", StartKey = Bytes("a"), EndKey = Bytes("b") },
+        };
+        var deletion = new TestWrite(leader.Context(), TimeSpan.MaxValue, locks);
+        cluster.Submit(leader, deletion);
+        Assert.False(deletion.Outcome.IsSettled);
+
+        leader.HoldApply = false;
+        cluster.Run();
+        Assert.True(deletion.Outcome is { IsSettled: true, Error: null });
     }
 
     [Fact]
