@@ -15,6 +15,7 @@ public class ErrorLogTests
         response.Complete();
         Log(Assert.Throws<InvalidOperationException>(() => response.GetMemory()));
         Log(new InvalidOperationException("Invalid ordering of calling StartAsync or CompleteAsync and Advance."));
+        Log(new InvalidOperationException("Headers are read-only, response has already started."), "DeadlineCancellationError");
         Log(new IOException("the client has closed the connection"));
         Assert.Empty(_reports);
 
@@ -22,9 +23,9 @@ public class ErrorLogTests
         Assert.Equal(["a defect"], _reports);
     }
 
-    private void Log(Exception exception)
+    private void Log(Exception exception, string? eventName = null)
     {
         using var log = new ErrorLog((what, _) => _reports.Add(what));
-        log.Log(LogLevel.Error, default, 0, exception, (_, e) => e!.Message);
+        log.Log(LogLevel.Error, new EventId(0, eventName), 0, exception, (_, e) => e!.Message);
     }
 }

@@ -10,6 +10,9 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     private static readonly string[] _endedAnswers =
         ["Invalid ordering of calling StartAsync or CompleteAsync and Advance", "Writing is not allowed after writer was completed"];
 
+    /// <summary>The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the answer has just begun.</summary>
+    private const string DeadlineEvent = "DeadlineCancellationError";
+
     public ILogger CreateLogger(string categoryName) => this;
 
     public IDisposable? BeginScope<TState>(TState state)
@@ -20,7 +23,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     public void Log<TState>(
         LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
     {
-        if (IsEnabled(logLevel) && exception is not (IOException or OperationCanceledException) && !IsOfEndedCall(exception))
+        if (IsEnabled(logLevel) && exception is not (IOException or OperationCanceledException) && !IsOfEndedCall(eventId, exception))
             report(formatter(state, exception), exception);
     }
 
@@ -29,6 +32,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     }
 
     /// <summary>The call was reset, or its deadline passed, while its answer was being written.</summary>
-    private static bool IsOfEndedCall(Exception? exception) => exception is InvalidOperationException
-        && (exception.Source == "System.IO.Pipelines" || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal)));
+    private static bool IsOfEndedCall(EventId eventId, Exception? exception) => exception is InvalidOperationException
+        && (eventId.Name == DeadlineEvent || exception.Source == "System.IO.Pipelines"
+            || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal)));
 }
