@@ -185,14 +185,13 @@ public sealed class DamageTests
         for (var i = 0; i < journals.Count; i++)
         {
             var now = journals[i].Statistics;
-            var (batches, syncs, requests) = (now.Batches - before[i].Batches, now.Syncs - before[i].Syncs,
-                now.Requests - before[i].Requests);
-            var figures = $"node {i + 1}: {load.Acknowledged} puts, {requests} journal writes, {batches} batches, {syncs} syncs";
+            var (batches, syncs, events) = (now.Batches - before[i].Batches, now.Syncs - before[i].Syncs, now.Events - before[i].Events);
+            var figures = $"node {i + 1}: {load.Acknowledged} puts, {events} events, {batches} batches, {syncs} syncs";
             // When the statistics were read first, one batch may have been synced, but not counted yet.
             Assert.True(batches > 1 && syncs >= batches - 1, figures);
-            // Puts of a region share a journal write, journal writes of several regions share a batch.
+            // Puts of a region share an event, and events of several regions share a batch.
             Assert.True(batches * 4 <= load.Acknowledged, figures);
-            Assert.True(batches < requests, figures);
+            Assert.True(batches < events, figures);
         }
     }
 
