@@ -94,9 +94,14 @@ internal sealed partial class Peer
             if (!proposal.EndsEarly || proposal.Term != Term)
                 continue;
             var requests = proposal.Requests.ToLookup(Scheduler.MayEndEarly);
-            node.Value = proposal with { Requests = [.. requests[false]], EndsEarly = false };
+            node.Value = proposal with { Requests = [.. requests[false]], Answered = [.. requests[true].OfType<WriteRequest>()], EndsEarly = false };
             foreach (var request in requests[true])
-                Settle(request, null);
+            {
+                if (request is LatchedRequest latched)
+                    Scheduler.EndStep(latched, null);
+                else
+                    Reply(request, null);
+            }
         }
     }
 
@@ -111,8 +116,7 @@ internal sealed partial class Peer
                 nextEffect++;
             var effect = nextEffect < effects.Count && effects[nextEffect].Index == proposal.Index ? effects[nextEffect] : null;
             var error = TermOfApplying(proposal.Index) == proposal.Term ? (effect as ApplyEffect.Refused)?.Error : Overwritten(proposal);
-            foreach (var request in proposal.Requests)
-                Settle(request, error, ResultOf(effect));
+            Settle(proposal, error, ResultOf(effect));
         }
     }
 

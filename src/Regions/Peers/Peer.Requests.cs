@@ -23,7 +23,7 @@ internal sealed partial class Peer
     // If not 0, the term in which a latched request of the open batch was decided. The batch must be proposed in the same term.
     private ulong _openBatchTerm;
 
-    // The blind writes and PD's commands that are not answered yet, and their size.
+    // The blind writes and PD's commands that are neither applied nor refused yet, and their size.
     private int _pendingWrites;
     private long _pendingWriteBytes;
     private int _ticksSinceStepDown;
@@ -47,7 +47,11 @@ internal sealed partial class Peer
     /// <param name="EndsEarly">
     /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers refuse it.
     /// </param>
-    private sealed record Proposal(ulong Index, ulong Term, IReadOnlyList<RegionRequest> Requests, bool EndsEarly);
+    private sealed record Proposal(ulong Index, ulong Term, IReadOnlyList<RegionRequest> Requests, bool EndsEarly)
+    {
+        /// <summary>Blind writes that were answered at the commit. They count as pending until they are applied, so a slow applier slows clients down.</summary>
+        public IReadOnlyList<WriteRequest> Answered { get; init; } = [];
+    }
 
     public void Submit(RegionRequest request, TimeSpan now)
     {
@@ -282,8 +286,7 @@ internal sealed partial class Peer
             _proposals.RemoveLast();
             var error = RegionErrors.UndeterminedResult(
                 $"entry {last.Value.Index} of term {last.Value.Term} in region {Region.Id} is no longer in the log of peer {Self.Id}");
-            foreach (var request in last.Value.Requests)
-                Settle(request, error);
+            Settle(last.Value, error);
         }
     }
 
@@ -303,6 +306,14 @@ internal sealed partial class Peer
     private Error Overwritten(Proposal proposal) =>
         RegionErrors.StaleCommand(
             $"entry {proposal.Index} of term {proposal.Term} in region {Region.Id} was overwritten by another leader");
+
+    private void Settle(Proposal proposal, Error? error, object? result = null)
+    {
+        foreach (var write in proposal.Answered)
+            Uncount(write);
+        foreach (var request in proposal.Requests)
+            Settle(request, error, result);
+    }
 
     /// <summary>Tells a request the outcome of its proposal, and no longer counts it among the pending ones.</summary>
     private void Settle(RegionRequest request, Error? error, object? result = null)
@@ -371,11 +382,7 @@ internal sealed partial class Peer
     private void FailProposals(string why)
     {
         foreach (var proposal in _proposals)
-        {
-            foreach (var request in proposal.Requests)
-                Settle(request, RegionErrors.UndeterminedResult(why));
-        }
-
+            Settle(proposal, RegionErrors.UndeterminedResult(why));
         _proposals.Clear();
     }
 }

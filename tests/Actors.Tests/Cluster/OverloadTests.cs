@@ -110,9 +110,10 @@ public sealed class OverloadTests
         try
         {
             var asked = Enumerable.Range(0, Requests).Select(i => kv.Ask<RawPutResponse>(Put(leader, i), _patience)).ToList();
-            await Eventually.TrueAsync(() => asked.Count(a => !a.IsCompleted) <= MaxPending, "what is beyond the bound is refused");
-            Assert.DoesNotContain(asked, a => a.IsCompleted && a.Result is { RegionError: null });
-            var refused = asked.Where(a => a.IsCompleted).Select(a => a.Result);
+            // A put that was answered at its commit is pending, too.
+            await Eventually.TrueAsync(
+                () => asked.Count(a => !a.IsCompleted || a.Result.RegionError is null) <= MaxPending, "what is beyond the bound is refused");
+            var refused = asked.Where(a => a.IsCompleted).Select(a => a.Result).Where(a => a.RegionError is not null);
             Assert.All(refused.Where(a => a.RegionError.Kind() == RegionErrorKind.ServerIsBusy), AsksToWait);
             await QueuesAreWithinTheirBoundsAsync(cluster);
             Assert.InRange(leader.Node.Tikv.Node!.Services!.Queues.Applying.Now, 0, 2 * MaxPending);

@@ -222,6 +222,20 @@ public sealed class PeerRequestTests
     }
 
     [Fact]
+    public void Put_counts_as_pending_until_it_is_applied()
+    {
+        var cluster = new PeerCluster(3);
+        var leader = cluster.Elect();
+        leader.HoldApply = true;
+        cluster.Submit(leader, TestWrite.Put(leader, "a", "1"));
+        Assert.Equal((1, 2L), (leader.Peer.PendingWrites, leader.Peer.PendingWriteBytes));
+
+        leader.HoldApply = false;
+        cluster.Run();
+        Assert.Equal((0, 0L), (leader.Peer.PendingWrites, leader.Peer.PendingWriteBytes));
+    }
+
+    [Fact]
     public void Put_behind_a_split_is_not_answered_until_it_is_refused()
     {
         var cluster = new PeerCluster(3);
