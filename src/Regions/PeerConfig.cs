@@ -14,7 +14,7 @@ internal sealed record PeerConfig
     /// <summary>The maximum size of one write, in bytes of keys and values.</summary>
     public int MaxEntryBytes { get; init; } = 8 << 20;
 
-    /// <summary>The maximum number of requests that are accepted and not answered yet. Beyond it a peer answers <c>server_is_busy</c>.</summary>
+    /// <summary>The maximum number of requests that are accepted and not done yet; a blind write is done when it is applied. Beyond it a peer answers <c>server_is_busy</c>.</summary>
     public int MaxPendingRequests { get; init; } = 16_384;
 
     /// <summary>The maximum size of all writes that are accepted and not applied yet.</summary>
