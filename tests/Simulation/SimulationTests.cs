@@ -1,4 +1,6 @@
+using System.Diagnostics;
 using System.Reflection;
+using System.Runtime.InteropServices;
 
 namespace TiKvActors.Simulation;
 
@@ -7,6 +9,25 @@ public class SimulationTests
 {
     /// <summary>The number of seeds on each level. All levels together take about ten minutes of one core.</summary>
     private const int Seeds = 3_000;
+
+    /// <summary>
+    /// Leaves the CPU to tests with real deadlines. The process can't be started with a low priority: on a busy machine it would then miss the
+    /// test runner's deadline for connecting. On Linux each thread has its own priority, and new threads inherit it.
+    /// </summary>
+    public SimulationTests()
+    {
+        const int OneThread = 0, LowestPriority = 19;
+        using var process = Process.GetCurrentProcess();
+        if (!OperatingSystem.IsLinux())
+        {
+            process.PriorityClass = ProcessPriorityClass.Idle;
+            return;
+        }
+
+        // The call fails only for a thread that has just ended.
+        foreach (ProcessThread thread in process.Threads)
+            _ = SetPriority(OneThread, thread.Id, LowestPriority);
+    }
 
     public static TheoryData<string> Levels => [.. SimLevel.All.Select(l => l.Name)];
 
@@ -100,4 +121,7 @@ public class SimulationTests
         Assert.True(first.ToString().Length > 10_000);
         Assert.Equal(first.ToString(), second.ToString());
     }
+
+    [DllImport("libc", EntryPoint = "setpriority")]
+    private static extern int SetPriority(int which, int who, int priority);
 }
