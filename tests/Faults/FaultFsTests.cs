@@ -127,6 +127,33 @@ public sealed class FaultFsTests
         await ProbeAsync(fs, ["append", "log", new string('x', 20_000)]);
     }
 
+    /// <summary>
+    /// Meets RocksDB in the middle of a change of logs or of its MANIFEST far more often than <see cref="CrashTests"/>. The moment of each kill
+    /// can't be repeated, so there is no seed.
+    /// </summary>
+    [GccFact]
+    public async Task Data_engine_keeps_synced_writes_and_leaves_no_gap_whenever_the_power_fails()
+    {
+        using var fs = new FaultFs();
+        var random = new Random();
+        var (synced, loss) = (0ul, "");
+        for (var round = 1; round <= 30; round++)
+        {
+            using var probe = Start(fs, ["endless-rows"]);
+            var said = await probe.StandardOutput.ReadLineAsync();
+            if (said is not null)
+                await Task.Delay(random.Next(50));
+            await KillAsync(probe);
+            var errors = await probe.StandardError.ReadToEndAsync();
+            Assert.True(
+                errors == "" && ulong.TryParse(said, out var found) && found >= synced,
+                $"round {round}: index {synced} was synced, index {said} was found. {errors}\nthe power loss before it:\n{loss}");
+            // The kill may have cut the last line short.
+            synced = $"{said}\n{await probe.StandardOutput.ReadToEndAsync()}".Split('\n').SkipLast(1).Max(ulong.Parse);
+            loss = fs.LosePower(keepNames: random.Next(2) == 0, "random", (ulong)random.Next());
+        }
+    }
+
     private static IEnumerable<string> Names(FaultFs fs) =>
         Directory.GetFileSystemEntries(fs.Root).Select(p => Path.GetFileName(p)).Order(StringComparer.Ordinal);
 

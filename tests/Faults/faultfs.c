@@ -1024,7 +1024,11 @@ static size_t damage(char *tail, size_t length, enum tails how)
         if (length - kept < 8) kept = length < 8 ? 0 : length - 8;
         for (size_t i = kept; i < length; i++) tail[i] = (char)draw(256);
         return length;
-    case tails_zeros: memset(tail + kept, 0, length - kept); return length;
+    case tails_zeros:
+        /* Some bytes of it, too: a record may end in a zero by itself. */
+        if (length - kept < 8) kept = length < 8 ? 0 : length - 8;
+        memset(tail + kept, 0, length - kept);
+        return length;
     case tails_holes:
         for (size_t at = 0; at < length; at += 4096)
             if (draw(2)) memset(tail + at, 0, length - at < 4096 ? length - at : 4096);

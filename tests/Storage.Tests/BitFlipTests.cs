@@ -115,12 +115,14 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
     [Theory]
     [InlineData("cut")]
     [InlineData("zeros")]
+    [InlineData("cut and filled with zeros")]
     public void Torn_end_of_the_manifest_is_accepted(string how)
     {
         CopyOriginal();
         var manifest = Path.Combine(_copy.Directory, _original.Files.Single(f => Kind(f) == "data/MANIFEST"));
+        byte[] cut = [1, 2, 3, 4, 40, 0, 1, 5, 6];
         using (var file = new FileStream(manifest, FileMode.Append))
-            file.Write(how == "zeros" ? new byte[40] : [1, 2, 3, 4, 40, 0, 1, 5, 6]);
+            file.Write([.. how == "zeros" ? [] : cut, .. how == "cut" ? [] : new byte[40]]);
         Assert.Equal("equal", Outcome(how));
     }
 

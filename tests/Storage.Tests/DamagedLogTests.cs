@@ -123,29 +123,89 @@ public sealed class DamagedLogTests : IDisposable
         // These records end near the end of a block, where the next header may just fit or not.
         for (var n = 201; n <= 300; n++)
             await AppendAsync(n, 32_700 - random.Next(40));
-        Assert.Null(WriteAheadLog.FindDamage(Path.Combine(_store.Directory, "raft")));
+        Assert.Null(WriteAheadLog.CutTornEnd(Path.GetDirectoryName(CopiedLog("raft"))!));
     }
 
     [Fact]
     public void Torn_log_of_the_data_engine_leaves_the_rows_up_to_the_applied_index()
     {
-        for (ulong i = 1; i <= 10; i++)
-        {
-            using var batch = _store.Engines.Data.NewBatch();
-            batch.Put(ColumnFamily.Default, TestStore.Bytes($"key {i:00}"), new byte[100]);
-            batch.PutApplyState(7, new Protocol.RaftServerpb.RaftApplyState { AppliedIndex = i });
-            _store.Engines.Data.Write(batch);
-        }
+        Apply(1, 10);
         var log = CopiedLog("data");
         Resize(log, new FileInfo(log).Length / 2 - 3);
         _copy.Reopen();
-        var applied = _copy.Engines.Data.ReadApplyState(7)?.AppliedIndex ?? 0;
-        Assert.InRange(applied, 1ul, 9ul);
+        Assert.InRange(AppliedIndexOfCopy(), 1ul, 9ul);
         Assert.StartsWith($"{log} cannot be read beyond offset ", Assert.Single(_copy.Engines.LogDamages));
-        using var snapshot = _copy.Engines.Data.NewSnapshot();
-        for (ulong i = 1; i <= 10; i++)
-            Assert.Equal(i <= applied, snapshot.Get(ColumnFamily.Default, TestStore.Bytes($"key {i:00}")) is not null);
     }
+
+    /// <summary>RocksDB alone never finishes opening if garbage has the record type of a recycled log.</summary>
+    [Theory]
+    [InlineData(5)]
+    [InlineData(8)]
+    [InlineData(11)]
+    [InlineData(131)]
+    [InlineData(200)]
+    public async Task Data_engine_opens_whatever_record_type_the_garbage_in_its_log_has(byte type)
+    {
+        Apply(1, 10);
+        var log = CopiedLog("data");
+        await File.AppendAllBytesAsync(log, Garbage(type));
+        await ReopenCopyAsync();
+        Assert.Equal(10ul, AppliedIndexOfCopy());
+        Assert.StartsWith($"{log} cannot be read beyond offset ", Assert.Single(_copy.Engines.LogDamages));
+    }
+
+    [Theory]
+    [InlineData("data", 5)]
+    [InlineData("data", 131)]
+    [InlineData("raft", 8)]
+    [InlineData("raft", 11)]
+    public async Task Manifest_that_ends_in_a_record_type_of_a_recycled_log_is_refused(string engine, byte type)
+    {
+        _store.CopyTo(_copy);
+        var manifest = Directory.GetFiles(Path.Combine(_copy.Directory, engine), "MANIFEST-*").Single();
+        await File.AppendAllBytesAsync(manifest, Garbage(type));
+        var refusal = await Assert.ThrowsAsync<CorruptionException>(ReopenCopyAsync);
+        Assert.StartsWith($"corruption in {manifest}: offset ", refusal.Message);
+    }
+
+    /// <summary>
+    /// The power fails just after RocksDB has begun a new log, and the new log reaches the disk before the end of the old one. With the writes
+    /// of the new log, the applied index would cover rows that are missing.
+    /// </summary>
+    [Theory]
+    [InlineData("nothing")]
+    [InlineData("zeros")]
+    [InlineData("garbage")]
+    public async Task Newer_log_of_the_data_engine_is_ignored_if_the_older_one_has_lost_writes(string inTheirPlace)
+    {
+        var (older, bytesAtIndex5) = CopyWithTwoLogs();
+        Resize(older, bytesAtIndex5);
+        await File.AppendAllBytesAsync(older, inTheirPlace switch { "zeros" => new byte[500], "garbage" => Garbage(5), _ => [] });
+        await ReopenCopyAsync();
+        Assert.Equal(5ul, AppliedIndexOfCopy());
+        await ReopenCopyAsync();
+        Assert.Equal(5ul, AppliedIndexOfCopy());
+    }
+
+    [Fact]
+    public void Newer_log_of_the_data_engine_is_read_if_the_older_one_is_complete()
+    {
+        CopyWithTwoLogs();
+        _copy.Reopen();
+        Assert.Equal(10ul, AppliedIndexOfCopy());
+        Assert.Empty(_copy.Engines.LogDamages);
+    }
+
+    /// <summary>A crash in the first start can leave a database that has no log yet.</summary>
+    [Fact]
+    public void Data_engine_without_a_log_opens()
+    {
+        File.Delete(CopiedLog("data"));
+        _copy.Reopen();
+        Assert.Equal(0ul, AppliedIndexOfCopy());
+    }
+
+    private static byte[] Garbage(byte type) => [1, 2, 3, 4, 10, 0, type, .. Enumerable.Repeat((byte)7, 50)];
 
     private static IEnumerable<long> Numbers(TestStore store) =>
         store.Engines.Journal.ReadEvents("a", 1, long.MaxValue, long.MaxValue).Select(e => e.SequenceNr);
@@ -179,6 +239,50 @@ public sealed class DamagedLogTests : IDisposable
         stream.Position = position;
         stream.Write(bytes);
     }
+
+    /// <summary>Writes a row and the applied index for each index, as a peer does.</summary>
+    private void Apply(ulong first, ulong last, int valueBytes = 100)
+    {
+        for (var index = first; index <= last; index++)
+        {
+            using var batch = _store.Engines.Data.NewBatch();
+            batch.Put(ColumnFamily.Default, TestStore.Bytes($"key {index:00}"), new byte[valueBytes]);
+            batch.PutApplyState(7, new Protocol.RaftServerpb.RaftApplyState { AppliedIndex = index });
+            _store.Engines.Data.Write(batch);
+        }
+    }
+
+    /// <summary>Also checks that the copy has exactly the rows up to that index.</summary>
+    private ulong AppliedIndexOfCopy()
+    {
+        var applied = _copy.Engines.Data.ReadApplyState(7)?.AppliedIndex ?? 0;
+        using var snapshot = _copy.Engines.Data.NewSnapshot();
+        for (ulong index = 1; index <= 10; index++)
+            Assert.Equal(index <= applied, snapshot.Get(ColumnFamily.Default, TestStore.Bytes($"key {index:00}")) is not null);
+        return applied;
+    }
+
+    /// <summary>Leaves the copy as it was before the first flush had ended: indexes 1 to 6 are in the older log, 7 to 10 in the newer.</summary>
+    private (string OlderLog, long BytesAtIndex5) CopyWithTwoLogs()
+    {
+        const int BufferBytes = 1 << 20;
+        var settings = _store.Options.Settings;
+        _store.Options = _store.Options with { Settings = settings with { Data = settings.Data with { WriteBufferBytes = BufferBytes } } };
+        _store.Reopen();
+        Apply(1, 5);
+        var older = CopiedLog("data");
+        var bytesAtIndex5 = new FileInfo(older).Length;
+        Apply(6, 6, 2 * BufferBytes);
+        Apply(7, 10);
+        var logs = Directory.GetFiles(Path.Combine(_store.Directory, "data"), "*.log").Order().ToList();
+        Assert.Equal(2, logs.Count);
+        foreach (var log in logs)
+            File.WriteAllBytes(Path.Combine(_copy.Directory, "data", Path.GetFileName(log)), Bytes(log));
+        return (older, bytesAtIndex5);
+    }
+
+    /// <exception cref="TimeoutException">RocksDB hangs.</exception>
+    private Task ReopenCopyAsync() => Task.Run(_copy.Reopen).WaitAsync(TimeSpan.FromSeconds(60));
 
     private async Task AppendTen()
     {

@@ -36,8 +36,9 @@ public sealed partial class DataEngine : IDataEngine
         // After a power failure the unsynced end of the log may be torn. Everything before it is a consistent state, and the peers apply
         // the rest again from the Raft log. If that state is older than the oldest entry in the Raft log, the peer notices: its applied
         // index is below its truncated index.
-        LogDamage = WriteAheadLog.FindDamage(path);
-        using var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime);
+        LogDamage = WriteAheadLog.CutAtDamage(path);
+        WriteAheadLog.CreateIfMissing(path);
+        using var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
         using var familyOptions = EngineOptions.Family(settings, cache);
         _db = EngineOptions.Open(databaseOptions, path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(

@@ -7,7 +7,8 @@ namespace TiKvActors.Storage.Engines;
 /// <param name="Offset">The position of the first record that can't be read.</param>
 /// <param name="NextRecord">The position of the next intact record after the damage; null if there is none.</param>
 /// <param name="WasWhole">True if the damaged record was written completely and has changed since. An interrupted write can't cause that.</param>
-internal sealed record LogDamage(string File, long Offset, long FileBytes, string What, long? NextRecord, bool WasWhole);
+/// <param name="HangsRocksDb">True if RocksDB would never finish reading the damaged record.</param>
+internal sealed record LogDamage(string File, long Offset, long FileBytes, string What, long? NextRecord, bool WasWhole, bool HangsRocksDb);
 
 /// <summary>
 /// Reads RocksDB's write-ahead logs, and its MANIFEST, which has the same format, to distinguish a torn end from damage. RocksDB's recovery
@@ -22,6 +23,9 @@ internal static class WriteAheadLog
     private const uint Polynomial = 0x82f63b78;
     private const uint Mask = 0xa282ead8;
 
+    /// <summary>An intact record of a MANIFEST may end in a zero, but not in this many.</summary>
+    private const int MinZeroedBytes = 8;
+
     private enum Fragment : byte
     {
         None = 0,
@@ -29,6 +33,9 @@ internal static class WriteAheadLog
         First = 2,
         Middle = 3,
         Last = 4,
+
+        /// <summary>A whole record at the start of a log that describes the previous log.</summary>
+        Predecessor = 130,
     }
 
     /// <summary>
@@ -56,9 +63,33 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
+    /// Cuts everything from the first damage off each log of a directory, for RocksDB's point-in-time recovery; the cuts are durable. RocksDB
+    /// must not see the damage itself: it skips zeros, and it never returns from some garbage (<see cref="HangsRocksDb"/>).
+    /// </summary>
+    /// <returns>The damage in the oldest log that had any; null if all logs were complete.</returns>
+    public static LogDamage? CutAtDamage(string directory)
+    {
+        var damages = FilesOf(directory).Select(Check).OfType<LogDamage>().ToList();
+        // One byte of the record stays. RocksDB then sees that the log is incomplete, and does not go on with a newer one.
+        foreach (var damage in damages)
+            DurableFile.Cut(damage.File, damage.Offset + 1);
+        return damages.FirstOrDefault();
+    }
+
+    /// <summary>
+    /// Gives an existing database an empty log if it has none, as after a crash in its first start. RocksDB refuses such a database if it
+    /// verifies logs (<see cref="RocksDb.DbOptions.TrackAndVerifyWals"/>).
+    /// </summary>
+    public static void CreateIfMissing(string directory)
+    {
+        if (File.Exists(Path.Combine(directory, "CURRENT")) && FilesOf(directory).Count == 0)
+            File.WriteAllBytes(Path.Combine(directory, "000000.log"), []);
+    }
+
+    /// <summary>
     /// Checks the MANIFEST for damage that RocksDB doesn't detect. RocksDB takes a record with a wrong length for the last one, and opens
     /// the database in its state before that record. Only the last record may be torn: RocksDB handles that, because nothing depends on
-    /// that record yet.
+    /// that record yet. Zeros at the end of the file are cut off first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static void CheckManifest(string directory)
@@ -72,15 +103,25 @@ internal static class WriteAheadLog
         var manifest = Path.Combine(directory, name);
         if (!File.Exists(manifest))
             throw new CorruptionException(current, $"the file names {name}, which does not exist. {CorruptionException.Remedy}");
-        if (Check(manifest) is { } damage && Contradiction(damage) is { } why)
+        CutZeroedEnd(manifest);
+        if (Check(manifest) is { } damage && (Contradiction(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } why)
             throw Refusal(damage, $"{why}: it is unknown which files belong to the store");
     }
 
-    /// <summary>Returns the first damage in the logs of a directory, starting with the oldest log; null if there is none.</summary>
-    public static LogDamage? FindDamage(string directory) => FilesOf(directory).Select(Check).FirstOrDefault(d => d is not null);
+    /// <summary>
+    /// Cuts off the zeros that a power failure leaves if a file has grown, but its last pages were not written. RocksDB accepts a last record that
+    /// is cut short, but refuses one that ends in these zeros.
+    /// </summary>
+    private static void CutZeroedEnd(string manifest)
+    {
+        var bytes = File.ReadAllBytes(manifest);
+        var end = bytes.AsSpan().LastIndexOfAnyExcept((byte)0) + 1;
+        if (bytes.Length - end >= MinZeroedBytes && Check(manifest) is { } damage)
+            DurableFile.Cut(manifest, Math.Max(end, damage.Offset));
+    }
 
     /// <summary>Returns the first damage in a log; null if every record can be read.</summary>
-    public static LogDamage? Check(string file)
+    private static LogDamage? Check(string file)
     {
         var bytes = File.ReadAllBytes(file);
         long? record = null;
@@ -99,7 +140,7 @@ internal static class WriteAheadLog
             if (what is not null)
             {
                 var next = NextRecord(bytes, type is Fragment.Full or Fragment.First ? at : at + 1);
-                return new LogDamage(file, record ?? at, bytes.Length, what, next, wasWhole);
+                return new LogDamage(file, record ?? at, bytes.Length, what, next, wasWhole, HangsRocksDb(bytes, at));
             }
 
             record = type switch
@@ -111,7 +152,7 @@ internal static class WriteAheadLog
             at += HeaderBytes + length;
         }
 
-        return record is { } unfinished ? new LogDamage(file, unfinished, bytes.Length, "the record is cut off", null, false) : null;
+        return record is { } unfinished ? new LogDamage(file, unfinished, bytes.Length, "the record is cut off", null, false, false) : null;
     }
 
     /// <returns>The reason why the damage can't come from an interrupted write; null if it may.</returns>
@@ -153,9 +194,9 @@ internal static class WriteAheadLog
 
     private static string? OutOfPlace(Fragment type, bool isWithinRecord) => type switch
     {
-        Fragment.Full or Fragment.First when isWithinRecord => "the record has no end",
+        Fragment.Full or Fragment.First or Fragment.Predecessor when isWithinRecord => "the record has no end",
         Fragment.Middle or Fragment.Last when !isWithinRecord => "the record has no beginning",
-        Fragment.Full or Fragment.First or Fragment.Middle or Fragment.Last => null,
+        Fragment.Full or Fragment.First or Fragment.Middle or Fragment.Last or Fragment.Predecessor => null,
         _ => $"a record of unknown type {(byte)type}",
     };
 
@@ -212,6 +253,12 @@ internal static class WriteAheadLog
 
         return false;
     }
+
+    /// <summary>
+    /// Returns true if the fragment has one of the types of recycled logs. In any other log, RocksDB 11.12 reads such a header again and
+    /// again (<c>ReadPhysicalRecord</c> in db/log_reader.cc).
+    /// </summary>
+    private static bool HangsRocksDb(byte[] bytes, long at) => bytes.Length - at >= HeaderBytes && bytes[at + 6] is (>= 5 and <= 8) or 11 or 131;
 
     private static uint Masked(uint crc) => BitOperations.RotateRight(crc, 15) + Mask;
 

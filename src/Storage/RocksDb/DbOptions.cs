@@ -95,6 +95,16 @@ internal sealed unsafe class DbOptions() : NativeObject(Native.rocksdb_options_c
         return this;
     }
 
+    /// <summary>
+    /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has lost whole records
+    /// at its end, and goes on with the newer log.
+    /// </summary>
+    public DbOptions TrackAndVerifyWals()
+    {
+        Native.rocksdb_options_set_track_and_verify_wals(Handle, 1);
+        return this;
+    }
+
     public DbOptions EnableStatistics()
     {
         Native.rocksdb_options_enable_statistics(Handle);

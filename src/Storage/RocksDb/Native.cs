@@ -233,6 +233,9 @@ internal static unsafe partial class Native
     public static partial void rocksdb_options_set_wal_recovery_mode(nint options, int value);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_options_set_track_and_verify_wals(nint options, byte value);
+
+    [LibraryImport(Library)]
     public static partial void rocksdb_options_enable_statistics(nint options);
 
     [LibraryImport(Library)]
