@@ -19,12 +19,17 @@ public class LargeTransactionTests
         using var directory = new TemporaryDirectory();
         var script = directory.File("script.txt");
         await File.WriteAllLinesAsync(script, Enumerable.Range(0, Keys).Select(i => $"put {Encoding.ASCII.GetString(Key(i))} new"));
+        // The writer has to wait for this lock, so it can't commit before it is killed.
+        await using var obstacle = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
+        await obstacle.LockAsync(Key(Keys - 1));
         await using (var writer = new TkvProcess($"txn run {script} --endpoint {playground.Endpoint}"))
         {
             var admin = tikv.Admin;
             await Eventually.TrueAsync(
-                async () => (await admin.ListOldestLocksAsync(1)).Count > 0, () => $"the writer locks its keys, but said: {writer.Output}");
+                async () => (await admin.ListOldestLocksAsync(2)).Any(held => held.Transaction != obstacle.StartTimestamp),
+                () => $"the writer locks its keys, but said: {writer.Output}");
             await writer.KillAsync();
+            obstacle.RollBack();
 
             using var snapshot = await client.SnapshotAsync();
             var seen = new List<string>();
