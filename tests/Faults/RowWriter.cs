@@ -18,7 +18,7 @@ internal static class RowWriter
     private const int RowsPerSync = 60;
     private const int RowsPerIngestion = 170;
 
-    /// <summary>How many of the last rows are checked at the start. Earlier starts have checked the others.</summary>
+    /// <summary>The number of rows, counting back from the applied index, that the writer checks when it opens the engine.</summary>
     private const ulong CheckedRows = 10_000;
 
     private static readonly ColumnFamily[] _families = [ColumnFamily.Default, ColumnFamily.Lock, ColumnFamily.Write];

@@ -23,7 +23,7 @@ internal static class WriteAheadLog
     private const uint Polynomial = 0x82f63b78;
     private const uint Mask = 0xa282ead8;
 
-    /// <summary>An intact record of a MANIFEST may end in a zero, but not in this many.</summary>
+    /// <summary>The fewest zero bytes at the end of a MANIFEST that count as a torn write. An intact record may end in a zero.</summary>
     private const int MinZeroedBytes = 8;
 
     private enum Fragment : byte
