@@ -1025,7 +1025,7 @@ static size_t damage(char *tail, size_t length, enum tails how)
         for (size_t i = kept; i < length; i++) tail[i] = (char)draw(256);
         return length;
     case tails_zeros:
-        /* Some bytes of it, too: a record may end in a zero by itself. */
+        /* Zero at least eight bytes: an intact record may end in a zero. */
         if (length - kept < 8) kept = length < 8 ? 0 : length - 8;
         memset(tail + kept, 0, length - kept);
         return length;
