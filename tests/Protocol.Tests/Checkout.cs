@@ -13,8 +13,8 @@ internal static class Checkout
     private static string FindRoot()
     {
         var folder = new DirectoryInfo(AppContext.BaseDirectory);
-        while (!File.Exists(Path.Combine(folder.FullName, "TiKvActors.slnx")))
-            folder = folder.Parent ?? throw new DirectoryNotFoundException($"no TiKvActors.slnx above {AppContext.BaseDirectory}");
+        while (!File.Exists(Path.Combine(folder.FullName, "TiKvActors.sln")))
+            folder = folder.Parent ?? throw new DirectoryNotFoundException($"no TiKvActors.sln above {AppContext.BaseDirectory}");
         return folder.FullName;
     }
 }
