@@ -16,7 +16,7 @@ var heartbeat = new Option<double>("--heartbeat")
 };
 var settings = new Option<string[]>("--set")
 {
-    Description = "A setting of PD, for example store-limit=100; can be repeated (docs/scheduling.md)",
+    Description = "A setting of PD, for example store-limit=100; can be repeated (docs/operating/scheduling.md)",
     DefaultValueFactory = _ => [],
 };
 var csv = new Option<FileInfo?>("--csv") { Description = "File for the balance in each virtual minute" };

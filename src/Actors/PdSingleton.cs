@@ -18,7 +18,7 @@ internal static class PdSingleton
 
     /// <summary>
     /// How long PD's successor waits after PD's node was removed from the cluster. It doesn't need to wait, because the old PD can't persist events any
-    /// more (docs/adr/0004-timestamps.md). But zero would mean the default, which is <c>akka.cluster.split-brain-resolver.stable-after</c>.
+    /// more (docs/internals/adr/0004-timestamps.md). But zero would mean the default, which is <c>akka.cluster.split-brain-resolver.stable-after</c>.
     /// </summary>
     private static readonly TimeSpan _removalMargin = TimeSpan.FromMilliseconds(1);
 

@@ -9,7 +9,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement;
 
-/// <summary>The part of PD that manages keyspaces (docs/architecture.md), and the kind of keys in a cluster without keyspaces.</summary>
+/// <summary>The part of PD that manages keyspaces (docs/internals/architecture.md), and the kind of keys in a cluster without keyspaces.</summary>
 internal sealed partial class PdState
 {
     private readonly Keyspaces _keyspaces = new();

@@ -81,7 +81,7 @@ internal sealed partial class PdState
         if (stores > 1 && MetaMembers().Count <= 1)
         {
             yield return $"PD's state is stored on a single node, {config.Address}: if that node is lost, the cluster is lost. "
-                + "Store it on other nodes, too: ./tkv ctl member add (docs/operations.md)";
+                + "Store it on other nodes, too: ./tkv ctl member add (docs/operating/operations.md)";
         }
     }
 

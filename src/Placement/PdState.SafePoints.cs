@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement;
 
-/// <summary>The part of PD that answers requests for safe points and barriers, in the newer and the older API (docs/architecture.md).</summary>
+/// <summary>The part of PD that answers requests for safe points and barriers, in the newer and the older API (docs/internals/architecture.md).</summary>
 internal sealed partial class PdState
 {
     private const uint AllKeyspaces = uint.MaxValue;

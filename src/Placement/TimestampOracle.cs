@@ -9,7 +9,7 @@ namespace TiKvActors.Placement;
 internal sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, double DriftBound, int MaxWaiting);
 
 /// <summary>
-/// Issues timestamps that increase strictly, in real time, across all incarnations of PD (docs/adr/0004-timestamps.md). Timestamps are issued only
+/// Issues timestamps that increase strictly, in real time, across all incarnations of PD (docs/internals/adr/0004-timestamps.md). Timestamps are issued only
 /// from a window that is already durable, so no two incarnations issue the same ones. The event that extends the window also renews a lease, which
 /// expires before a successor starts to issue. The caller passes in the monotonic time and the wall clock (milliseconds since 1970 UTC, which may
 /// jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read again, then <see cref="ExtendWindow"/>.

@@ -1,6 +1,6 @@
 namespace TiKvActors.Faults;
 
-/// <summary>Short runs of the crash tool. docs/testing.md describes the long ones.</summary>
+/// <summary>Short runs of the crash tool. docs/internals/testing.md describes the long ones.</summary>
 public sealed class CrashTests
 {
     [Fact]

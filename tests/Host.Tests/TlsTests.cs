@@ -5,7 +5,7 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests a cluster and its commands over TLS, with the settings that docs/operations.md shows.</summary>
+/// <summary>Tests a cluster and its commands over TLS, with the settings that docs/operating/operations.md shows.</summary>
 public sealed class TlsTests : IDisposable
 {
     private const string DocumentedDirectory = "/etc/tikvactors";
@@ -99,7 +99,8 @@ public sealed class TlsTests : IDisposable
     /// <summary>Returns the documented settings, with certificates for this test in place of the documented files.</summary>
     private string Settings()
     {
-        var blocks = File.ReadAllText(Path.Combine(Repository.Root, "docs", "operations.md")).Split("```hocon\n").Skip(1).Select(block => block.Split("```")[0]);
+        var page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "operating", "operations.md"));
+        var blocks = page.Split("```hocon\n").Skip(1).Select(block => block.Split("```")[0]);
         var documented = blocks.Single(block => block.Contains(DocumentedDirectory, StringComparison.Ordinal));
         var intermediate = _authority.Intermediate("Nodes");
         WritePem(intermediate, "node");

@@ -8,7 +8,7 @@ namespace TiKvActors.Protocol.Tests;
 
 public partial class ManifestsTests
 {
-    private static readonly string WirePage = File.ReadAllText(Path.Combine(Checkout.Root, "docs/wire.md"));
+    private static readonly string WirePage = File.ReadAllText(Path.Combine(Checkout.Root, "docs/internals/wire.md"));
 
     [Fact]
     public void Documented_manifests_match_the_code()

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// Decides whether this node forms the cluster or joins it (docs/adr/0002-cluster-formation.md), for the life of one actor system. It works in
+/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life of one actor system. It works in
 /// rounds: read the newest incarnation, ask the voters, decide.
 /// <code>
 ///   Idle ──► Reading ──► Asking ──► Idle        has joined, has to restart, or has nothing to do yet

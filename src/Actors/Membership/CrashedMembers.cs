@@ -16,7 +16,7 @@ internal abstract record CrashAction(SystemAddress Member)
 }
 
 /// <summary>
-/// Decides which members of the Akka cluster to remove because their process has crashed (docs/adr/0010-crashed-members.md). A process that is only
+/// Decides which members of the Akka cluster to remove because their process has crashed (docs/internals/adr/0010-crashed-members.md). A process that is only
 /// slow or paused keeps its port open, so it is never removed here.
 /// <code>
 ///   Probing ──(the port refuses connections)──► Crashed ──(this node leads the meta group)──► Recording ──► Recorded

@@ -19,7 +19,7 @@ internal sealed record IdentityDecision(IdentityVerdict Verdict, string Why = ""
 
 /// <summary>
 /// Decides whether a node may take part in the cluster of the nodes in its configuration. Each of those nodes reports which cluster its own directory
-/// belongs to (docs/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
+/// belongs to (docs/internals/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
 /// </summary>
 /// <param name="self">host:port of the node.</param>
 /// <param name="listed">Addresses in <c>tikv.meta.members</c>.</param>

@@ -22,7 +22,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The actor <c>/user/tikv/meta</c>: this node's member of the meta group, which also receives requests to the group (docs/adr/0001-meta-group.md).
+/// The actor <c>/user/tikv/meta</c>: this node's member of the meta group, which also receives requests to the group (docs/internals/adr/0001-meta-group.md).
 /// <code>
 ///   Loading ──► Admitting (every other founder records this directory's token, or the group does) ──► Serving
 ///      └──────────────────── (the directory was admitted before) ────────────────────────────────────────┘

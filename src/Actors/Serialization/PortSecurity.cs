@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Serialization;
 public static class PortSecurity
 {
     private const string ActorProtocol = "akka.remote.dot-netty.tcp";
-    private const string Remedy = "Set tikv.tls, which secures all ports of a node (docs/operations.md, \"TLS\"), or allow this with tikv.allow-plaintext = on";
+    private const string Remedy = "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), or allow this with tikv.allow-plaintext = on";
 
     /// <summary>Checks a port that has no TLS.</summary>
     /// <param name="system">The configuration of the node's actor system.</param>

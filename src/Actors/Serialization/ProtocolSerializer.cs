@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Serialization;
 /// </summary>
 public sealed class ProtocolSerializer : SerializerWithStringManifest
 {
-    /// <summary>The serializer's identifier. It must never change, see docs/wire.md.</summary>
+    /// <summary>The serializer's identifier. It must never change, see docs/internals/wire.md.</summary>
     public const int Id = 1000;
 
     /// <summary>

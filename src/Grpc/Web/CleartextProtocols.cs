@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace TiKvActors.Grpc.Web;
 
 /// <summary>
-/// Serves HTTP/2 with prior knowledge and HTTP/1.1 on one port without TLS (docs/adr/0005-grpc.md). There are two endpoints. The one for HTTP/2
+/// Serves HTTP/2 with prior knowledge and HTTP/1.1 on one port without TLS (docs/internals/adr/0005-grpc.md). There are two endpoints. The one for HTTP/2
 /// listens on the port, and its connection middleware looks at the first bytes. A connection that doesn't begin as HTTP/2 is passed on to the second
 /// endpoint, for HTTP/1.1, whose listener is this class.
 /// </summary>

@@ -28,7 +28,7 @@ public enum HistoryOutcome
 }
 
 /// <summary>
-/// One call of a client, as docs/testing.md describes it. Keys and values are text, escaped as on the command line; null stands for an absent value.
+/// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command line; null stands for an absent value.
 /// </summary>
 public sealed record HistoryOperation
 {

@@ -6,7 +6,7 @@ namespace TiKvActors.Host.Check;
 
 /// <summary>
 /// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the process is killed. The format
-/// is described in docs/testing.md. Thread-safe.
+/// is described in docs/internals/testing.md. Thread-safe.
 /// </summary>
 public sealed class HistoryWriter : IDisposable
 {

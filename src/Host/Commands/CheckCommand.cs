@@ -33,7 +33,7 @@ internal static class CheckCommand
         });
         var history = new Option<FileInfo?>("--history")
         {
-            Description = "File in which to save the recorded history (JSON lines, see docs/testing.md)",
+            Description = "File in which to save the recorded history (JSON lines, see docs/internals/testing.md)",
             HelpName = "FILE"
         };
         var checkOnly = new Option<FileInfo[]>("--check-only")

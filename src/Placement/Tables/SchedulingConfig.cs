@@ -1,6 +1,6 @@
 namespace TiKvActors.Placement.Tables;
 
-/// <summary>The limits and rules by which PD moves peers and leaders. docs/scheduling.md and docs/replicas.md explain them.</summary>
+/// <summary>The limits and rules by which PD moves peers and leaders. docs/operating/scheduling.md and docs/operating/replicas.md explain them.</summary>
 internal sealed record SchedulingConfig
 {
     /// <summary>The number of voters that each region should have. 0: each region keeps the number that it has.</summary>

@@ -9,11 +9,11 @@ namespace TiKvActors.Protocol.Serialization;
 
 /// <summary>
 /// The manifests of all messages that are sent or persisted on their own. They never change, because journals contain them and nodes of
-/// different versions exchange them. Add a new message with a manifest that was never used, also to the table in docs/wire.md.
+/// different versions exchange them. Add a new message with a manifest that was never used, also to the table in docs/internals/wire.md.
 /// </summary>
 public static class Manifests
 {
-    /// <summary>The table, in the order of docs/wire.md.</summary>
+    /// <summary>The table, in the order of docs/internals/wire.md.</summary>
     public static IReadOnlyList<(string Manifest, MessageDescriptor Message)> All { get; } =
     [
         ("BC", BatchCommandsRequest.Descriptor),
@@ -284,7 +284,7 @@ public static class Manifests
     /// <exception cref="ArgumentException">The message is not in the table.</exception>
     public static string Of(object message) => ByType.TryGetValue(message.GetType(), out var manifest) ? manifest
         : throw new ArgumentException(
-            $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: docs/wire.md lists the messages that can",
+            $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: docs/internals/wire.md lists the messages that can",
             nameof(message));
 
     /// <exception cref="ArgumentException">No message has this manifest.</exception>

@@ -7,7 +7,7 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Apply;
 
-/// <summary>Applies the commands of merges. For the rules see "Merging regions" in docs/architecture.md.</summary>
+/// <summary>Applies the commands of merges. For the rules see "Merging regions" in docs/internals/architecture.md.</summary>
 internal sealed partial class RegionApplier
 {
     /// <summary>The merge that the region has prepared; null if there is none.</summary>

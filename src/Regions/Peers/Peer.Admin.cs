@@ -169,7 +169,7 @@ internal sealed partial class Peer
 
     /// <summary>
     /// Truncates this replica's log after a compaction: syncs the data engine up to what is applied, drops the entries, saves a journal snapshot
-    /// under the number before the first event kept, and deletes the events up to that number. See "A store's two engines" in docs/architecture.md.
+    /// under the number before the first event kept, and deletes the events up to that number. See "A store's two engines" in docs/internals/architecture.md.
     /// </summary>
     private void WantTruncation(ulong index, ulong term)
     {

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Peers;
 
 /// <summary>
 /// Merges the region into an adjacent one, or an adjacent one into it. The source's leader drives a merge with each tick, until the target has taken
-/// over the range or the merge is rolled back. For the rules see "Merging regions" in docs/architecture.md.
+/// over the range or the merge is rolled back. For the rules see "Merging regions" in docs/internals/architecture.md.
 /// <code>
 ///   source   PrepareMerge ── all replicas have stored it ──┐                 ┌── RollbackMerge
 ///                                                          ▼                 │

@@ -7,7 +7,7 @@ namespace TiKvActors.Transactions.Commands;
 /// <summary>
 /// One step of a Percolator command in one region. From what a snapshot says about some keys it decides what to write and what to answer. It is pure:
 /// it uses no clock and no random numbers. The caller latches <see cref="Keys"/> before it takes the snapshot, and releases them when the writes are
-/// committed in the log. It proposes the writes in the term of the snapshot, else they are refused (see "Invariants" in docs/architecture.md).
+/// committed in the log. It proposes the writes in the term of the snapshot, else they are refused (see "Invariants" in docs/internals/architecture.md).
 /// </summary>
 internal abstract class TxnCommand
 {

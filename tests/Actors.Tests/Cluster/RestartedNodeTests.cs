@@ -7,7 +7,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
 /// Tests that Akka.Remote connects nodes again after a restart. With <c>use-passive-connections</c>, after about one restart in fifty, two nodes never
-/// received each other's messages again (docs/adr/0008-akka-net.md).
+/// received each other's messages again (docs/internals/adr/0008-akka-net.md).
 /// </summary>
 public sealed class RestartedNodeTests
 {

@@ -132,7 +132,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
     public void Example_in_the_documentation_is_the_tested_code()
     {
         var source = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "Carts.cs"));
-        var docs = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "../../../docs/applications.md"));
+        var docs = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "../../../docs/start/applications.md"));
         var example = source.Split("// begin\n")[1].Split("// end")[0];
         Assert.Contains($"```csharp\n{example}```", docs, StringComparison.Ordinal);
     }

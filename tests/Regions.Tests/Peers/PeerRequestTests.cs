@@ -130,7 +130,7 @@ public sealed class PeerRequestTests
     }
 
     /// <summary>
-    /// The write is in the log of a peer that was cut off, and may commit or not. See 'Undetermined results' in docs/architecture.md.
+    /// The write is in the log of a peer that was cut off, and may commit or not. See 'Undetermined results' in docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Write_of_a_leader_that_was_cut_off_is_undetermined_and_never_a_failure()
@@ -495,7 +495,7 @@ public sealed class PeerRequestTests
     /// <summary>
     /// An entry that is gone from this peer's own log may be in another peer's, and commit under the next leader. If no entry is applied at its
     /// index to decide the outcome, its callers must still get a response, also in a region without new writes. See 'Undetermined results' in
-    /// docs/architecture.md.
+    /// docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Write_beyond_the_log_of_a_peer_that_leads_again_is_undetermined()

@@ -28,7 +28,7 @@ public sealed class EntryApplierTests : IDisposable
 
     /// <summary>
     /// Rows are written together with the applied index that covers them, even if a later entry cannot be applied. See 'Applied index' in
-    /// docs/architecture.md.
+    /// docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Rows_keep_their_applied_index_when_a_later_entry_of_the_batch_fails()

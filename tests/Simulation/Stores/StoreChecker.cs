@@ -140,7 +140,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
             () => $"{peer.Name} votes for {before.Vote} and {now.Vote} in term {now.Term}");
     }
 
-    /// <summary>Checks that the log is truncated only up to an index whose data is synced. See 'Applied index' in docs/architecture.md.</summary>
+    /// <summary>Checks that the log is truncated only up to an index whose data is synced. See 'Applied index' in docs/internals/architecture.md.</summary>
     public void ObserveTruncation(SimPeer peer, RaftTruncated truncated)
     {
         var synced = peer.Store.Data.Synced;
