@@ -1,0 +1,38 @@
+name: Tests
+
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    env:
+      # The full tier runs every night and on demand.
+      FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+
+      # The tests run as root, because those with network namespaces and small disks are skipped otherwise. sudo would reset PATH.
+      - name: Run the default tier
+        if: env.FULL != 'true'
+        timeout-minutes: 30
+        run: sudo --preserve-env env "PATH=$PATH" .ci/run
+      - name: Run the full tier
+        if: env.FULL == 'true'
+        run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full
