@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>The README's bank transfer by messages.</summary>
+/// <summary>The README's bank transfer by messages, as docs/concepts/transactions.md shows it.</summary>
 internal static class ReadmeActor
 {
     // begin
@@ -13,7 +13,8 @@ internal static class ReadmeActor
         public Transfer(ActorSelection txn, IActorRef caller)
         {
             var (ada, grace) = (ByteString.CopyFromUtf8("account:ada"), ByteString.CopyFromUtf8("account:grace"));
-            Receive<ITxnSessionResponse>(r => r.Error is not null || r is TxnCommitResponse or TxnRollbackResponse, end => caller.Tell(end));
+            Receive<ITxnSessionResponse>(
+                r => r.Error is not null || r is TxnCommitResponse or TxnRollbackResponse, end => caller.Tell(end));
             Receive<TxnBeginResponse>(begun => txn.Tell(new TxnGetRequest { Session = begun.Session, Keys = { ada, grace } }, Self));
             Receive<TxnGetResponse>(read =>
             {

@@ -3,7 +3,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>The README's C# example. ReadmeTests runs it, and compares the text between the markers with the README.</summary>
+/// <summary>The example of docs/start/getting-started.md. ReadmeTests runs it, and compares the marked text with the page.</summary>
 internal static class ReadmeExample
 {
     public static async Task RunAsync(string endpoint, TextWriter console)

@@ -6,14 +6,14 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Compiles and runs the code that the README shows.</summary>
+/// <summary>Compiles and runs the code that the README and the pages that it links to show.</summary>
 public class ReadmeTests(CommandLineTests.Cluster cluster) : IClassFixture<CommandLineTests.Cluster>
 {
     [Theory]
-    [InlineData(1, "ReadmeExample.cs", "using System.Text;\nusing TiKvActors.Client;\n\n")]
-    [InlineData(2, "ReadmeTransaction.cs", "")]
-    [InlineData(3, "ReadmeActor.cs", "")]
-    public void README_shows_the_examples_that_are_compiled(int number, string file, string before)
+    [InlineData("docs/start/getting-started.md", "ReadmeExample.cs", "using System.Text;\nusing TiKvActors.Client;\n\n")]
+    [InlineData("README.md", "ReadmeTransaction.cs", "")]
+    [InlineData("docs/concepts/transactions.md", "ReadmeActor.cs", "")]
+    public void Page_shows_the_example_that_is_compiled(string page, string file, string before)
     {
         var source = File.ReadAllLines(Path.Combine(Repository.Root, "tests", "Host.Tests", file));
         var begin = Array.FindIndex(source, l => l.Trim() == "// begin");
@@ -21,8 +21,7 @@ public class ReadmeTests(CommandLineTests.Cluster cluster) : IClassFixture<Comma
         var indent = source[begin].IndexOf('/', StringComparison.Ordinal);
         var compiled = source[(begin + 1)..end]
             .Select(l => l[Math.Min(indent, l.Length)..].Replace("(endpoint)", "(\"127.0.0.1:2379\")").Replace("console.", "Console."));
-        var readme = File.ReadAllText(Path.Combine(Repository.Root, "README.md"));
-        var shown = readme.Split("```csharp\n")[number].Split("```")[0];
+        var shown = File.ReadAllText(Path.Combine(Repository.Root, page)).Split("```csharp\n")[1].Split("```")[0];
         Assert.Equal(before + string.Concat(compiled.Select(l => l + "\n")), shown);
     }
 
