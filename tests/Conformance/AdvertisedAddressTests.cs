@@ -1,10 +1,10 @@
 using Akka.Configuration;
 using Grpc.Net.Client;
 using TiKvActors.Client;
-using TiKvActors.Host.Check;
 using TiKvActors.Host.Tests;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Conformance;
 

@@ -9,7 +9,7 @@ public partial class DocumentationTests
     private static readonly Dictionary<string, string> _pages = Repository.Files("", "*.md")
         .ToDictionary(path => path, path => CodeBlock().Replace(File.ReadAllText(Path.Combine(Repository.Root, path)), ""));
 
-    private static readonly Dictionary<string, string> _sources = Repository.Files("src", "*.cs")
+    private static readonly Dictionary<string, string> _sources = Repository.Files("src", "*.cs").Concat(Repository.Files("tools", "*.cs"))
         .ToDictionary(path => path, path => File.ReadAllText(Path.Combine(Repository.Root, path)));
 
     [Fact]

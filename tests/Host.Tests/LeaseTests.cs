@@ -9,6 +9,7 @@ using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Stress;
 
 namespace TiKvActors.Host.Tests;
 

@@ -1,5 +1,5 @@
-using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Stress;
 
 namespace TiKvActors.Host.Tests;
 

@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Text;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands;
-using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Stress;
 
 namespace TiKvActors.Host.Tests;
 

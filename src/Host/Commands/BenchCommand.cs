@@ -7,8 +7,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv bench put|get|txn|scan|tso</c>, which run many clients in a closed loop and measure what that costs the servers. See <see
-/// cref="CheckCommand"/> for <c>check</c>.
+/// The commands <c>tkv bench put|get|txn|scan|tso</c>, which run many clients in a closed loop and measure what that costs the servers.
 /// </summary>
 internal static partial class BenchCommand
 {
@@ -59,18 +58,17 @@ internal static partial class BenchCommand
                 load.Add(option);
         foreach (var load in new[] { put, get, txn })
             load.Add(_zipf);
-        return new Command(
-            "bench", "Measure a cluster under load, or check its consistency under faults\n\nExample: ./tkv bench put --clients 256")
-            {
-                put,
-                get,
-                tso,
-                txn,
-                scan,
-                CheckCommand.Create(),
-                StopsCommand.Create(),
-                ManyRegionsCommand.Create()
-            };
+        return new Command("bench", "Measure a cluster under load\n\nExample: ./tkv bench put --clients 256")
+        {
+            put,
+            get,
+            tso,
+            txn,
+            scan,
+            ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
+            ScriptCommand.Create("bench stops", "Measure how long clients wait when a node stops, or when a region changes"),
+            ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
+        };
     }
 
     /// <param name="prefill">Stores the keys that the load reads, and reports how many it has stored so far.</param>

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -6,10 +7,33 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The root of the program: parses the command line, runs the command, and turns every failure into a message and an exit status.</summary>
 public static class Tkv
 {
-    public static async Task<int> RunAsync(string[] args, InvocationConfiguration io, CancellationToken cancellation = default)
+    public static Task<int> RunAsync(string[] args, InvocationConfiguration io, CancellationToken cancellation = default) =>
+        RunAsync(Root(), args, io, cancellation);
+
+    /// <summary>Runs a command line of this process with its standard streams.</summary>
+    internal static async Task<int> RunOnConsoleAsync(Command root, string[] args)
+    {
+        // Use UTF-8 for keys and values in every locale: the locale's own character set may lack some of their characters.
+        Console.InputEncoding = Console.OutputEncoding = new UTF8Encoding(encoderShouldEmitUTF8Identifier: false);
+        if (SystemText.Complaint(args) is { } complaint)
+        {
+            Console.Error.Write($"tkv: {complaint}\n");
+            return ExitCode.BadUsage;
+        }
+
+        return await RunAsync(root, args, new InvocationConfiguration
+        {
+            Output = Console.Out,
+            Error = Console.Error,
+            ProcessTerminationTimeout = TimeSpan.FromSeconds(30)
+        });
+    }
+
+    internal static async Task<int> RunAsync(
+        Command root, string[] args, InvocationConfiguration io, CancellationToken cancellation = default)
     {
         io.EnableDefaultExceptionHandler = false;
-        var parsed = Root().Parse(args, new ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
+        var parsed = root.Parse(args, new ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
         if (parsed.Errors.Count > 0)
         {
             foreach (var error in parsed.Errors)
@@ -30,7 +54,7 @@ public static class Tkv
         }
     }
 
-    private static RootCommand Root() =>
+    internal static RootCommand Root() =>
         new(
             "TiKvActors: a distributed key-value store with TiKV's data model\n\n"
                 + "Example: ./tkv playground, then in a second terminal: ./tkv raw put hello world")
@@ -42,10 +66,9 @@ public static class Tkv
             TxnCommand.Create(),
             CtlCommand.Create(),
             BenchCommand.Create(),
-            CheckCommand.CreateClient(),
             CompletionCommand.Create(),
-            ScriptCommand("sim", "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"),
-            ScriptCommand("test", "Run every test of the repository: ./tkv test"),
+            ScriptCommand.Create("sim", "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"),
+            ScriptCommand.Create("test", "Run every test of the repository: ./tkv test"),
         };
 
     private static string CommandPath(ParseResult parsed)
@@ -55,14 +78,5 @@ public static class Tkv
             names.Add(symbol.Command is RootCommand ? "tkv" : symbol.Command.Name);
         names.Reverse();
         return string.Join(' ', names);
-    }
-
-    /// <summary>Lists a command that the ./tkv script runs itself, because it needs the sources, so that --help shows it.</summary>
-    private static Command ScriptCommand(string name, string description)
-    {
-        var command = new Command(name, description);
-        command.SetAction(int (ParseResult _) => throw new CommandException(
-            ExitCode.BadUsage, $"'{name}' needs the sources: run ./tkv {name} in a checkout of the repository"));
-        return command;
     }
 }

@@ -46,7 +46,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             if (IsRunning)
                 return;
             var before = _child;
-            _child = new Child(number, SelfProcess.Start(Arguments()), messages);
+            _child = new Child(number, ChildProcess.Start(typeof(NodeProcess).Assembly, Arguments()), messages);
             before?.Dispose();
             await _child.AnswerAsync();
         }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using TiKvActors.Host.Commands;
+using TiKvActors.Stress.Commands;
 
 namespace TiKvActors.Host.Tests.Check;
 
@@ -153,8 +154,8 @@ public class BenchCheckTests
     {
         using var output = new StringWriter();
         using var error = new StringWriter();
-        var exitCode =
-            await Tkv.RunAsync(arguments, new InvocationConfiguration { Output = output, Error = TextWriter.Synchronized(error) });
+        var exitCode = await Tkv.RunAsync(
+            StressCommands.Root(), arguments, new InvocationConfiguration { Output = output, Error = TextWriter.Synchronized(error) });
         return (exitCode, output.ToString(), error.ToString());
     }
 }

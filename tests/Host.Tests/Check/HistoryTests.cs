@@ -1,5 +1,5 @@
 using TiKvActors.Client;
-using TiKvActors.Host.Check;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Host.Tests.Check;
 

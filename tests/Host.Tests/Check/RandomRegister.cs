@@ -1,4 +1,4 @@
-using TiKvActors.Host.Check;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Host.Tests.Check;
 

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using TiKvActors.Host.Check;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Host.Tests.Check;
 

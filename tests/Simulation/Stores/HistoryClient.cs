@@ -1,6 +1,6 @@
 using Google.Protobuf;
-using TiKvActors.Host.Check;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Simulation.Stores;
 

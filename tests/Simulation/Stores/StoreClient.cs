@@ -1,8 +1,8 @@
 using Google.Protobuf;
-using TiKvActors.Host.Check;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
+using TiKvActors.Stress.Check;
 using KeyRanges = TiKvActors.Protocol.Keys.KeyRanges;
 using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;

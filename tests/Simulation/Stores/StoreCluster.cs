@@ -1,9 +1,9 @@
-using TiKvActors.Host.Check;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Stress.Check;
 using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 
 namespace TiKvActors.Simulation.Stores;

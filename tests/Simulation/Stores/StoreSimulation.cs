@@ -1,6 +1,6 @@
-using TiKvActors.Host.Check;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Stress.Check;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Simulation.Stores;

@@ -1,9 +1,9 @@
 using Google.Protobuf;
-using TiKvActors.Host.Check;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Simulation.Stores;
 

@@ -1,0 +1,26 @@
+using System.Diagnostics;
+using System.Reflection;
+
+namespace TiKvActors.Host.Playground;
+
+/// <summary>Starts a .NET program as a child process whose standard streams are pipes.</summary>
+internal static class ChildProcess
+{
+    /// <param name="assembly">The assembly with the program's entry point.</param>
+    public static Process Start(Assembly assembly, IEnumerable<string> arguments)
+    {
+        var program = assembly.Location;
+        var info = Environment.ProcessPath is { } path
+            && Path.GetFileNameWithoutExtension(path) == Path.GetFileNameWithoutExtension(program)
+            ? new ProcessStartInfo(path)
+            : new ProcessStartInfo(Environment.ProcessPath is { } host
+                && Path.GetFileNameWithoutExtension(host) == "dotnet" ? host : "dotnet")
+            { ArgumentList = { program } };
+        info.RedirectStandardInput = true;
+        info.RedirectStandardOutput = true;
+        info.RedirectStandardError = true;
+        foreach (var argument in arguments)
+            info.ArgumentList.Add(argument);
+        return Process.Start(info)!;
+    }
+}

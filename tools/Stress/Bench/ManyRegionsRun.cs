@@ -1,0 +1,95 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Stress.Bench;
+
+/// <summary>One step of <c>tkv bench regions</c>.</summary>
+/// <param name="Time">The time until a key of every region could be read.</param>
+/// <param name="Cpu">The CPU time that the stores used in this step, without stores that were stopped in it.</param>
+/// <param name="MemoryBytes">The resident memory of all stores after the step.</param>
+internal sealed record RegionsStep(string Name, TimeSpan Time, TimeSpan Cpu, long MemoryBytes);
+
+/// <summary>
+/// Runs <c>tkv bench regions</c>: splits a cluster of three processes into many regions, restarts it, restarts one store after the other, and kills one.
+/// </summary>
+internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<RegionsStep> done)
+{
+    private const int Stores = 3;
+
+    private static readonly TikvClientOptions _options = new() { ConnectTimeout = TimeSpan.FromMinutes(5), CallTimeout = TimeSpan.FromMinutes(5) };
+
+    /// <summary>The first key of each region but the first one.</summary>
+    private readonly List<ReadOnlyMemory<byte>> _keys =
+        [.. Enumerable.Range(1, regions - 1).Select(i => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(i.ToString("D8", CultureInfo.InvariantCulture)))];
+
+    public async Task RunAsync(CancellationToken cancellation)
+    {
+        var directory = Directory.CreateTempSubdirectory("tkv-regions-");
+        try
+        {
+            await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory.FullName, "nodes.log")));
+            await using var cluster = await ProcessCluster.StartAsync(
+                ProcessCluster.Options(Path.Combine(directory.FullName, "data"), Stores, Stores), line => log.Write(line + "\n"), cancellation);
+            await RunAsync(cluster, cancellation);
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
+    }
+
+    private async Task RunAsync(ProcessCluster cluster, CancellationToken cancellation)
+    {
+        await using var client = await cluster.ConnectAsync(_options, cancellation);
+        await StepAsync("split into regions", () => client.Admin.SplitRegionsAsync(_keys, KeyKind.Raw, cancellation));
+        await StepAsync(
+            string.Create(CultureInfo.InvariantCulture, $"{idleTime.TotalSeconds:0} s without requests"),
+            () => Task.Delay(idleTime, cancellation), reads: false);
+        await StepAsync("restart of all stores", async () =>
+        {
+            await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
+            await Task.WhenAll(cluster.Nodes.Select(n => n.StartAsync()));
+        });
+        foreach (var node in cluster.Nodes)
+        {
+            await StepAsync($"restart of store {node.Number}", async () =>
+            {
+                await node.StopAsync();
+                await node.StartAsync();
+                await node.ClientsServedAsync();
+            });
+        }
+
+        await StepAsync($"loss of store {Stores}", cluster.Nodes[Stores - 1].KillAsync);
+
+        async Task StepAsync(string name, Func<Task> run, bool reads = true)
+        {
+            var before = Processes(cluster);
+            var watch = Stopwatch.StartNew();
+            await run();
+            if (reads)
+                await client.Raw.BatchGetAsync(_keys, cancellation);
+            var time = watch.Elapsed;
+            var after = Processes(cluster);
+            done(new RegionsStep(
+                name, time, after.Aggregate(TimeSpan.Zero, (sum, p) => sum + p.Value.Cpu - before.GetValueOrDefault(p.Key).Cpu),
+                after.Values.Sum(p => p.MemoryBytes)));
+        }
+    }
+
+    /// <summary>Returns the CPU time and the resident memory of each running store, by process id.</summary>
+    private static Dictionary<int, (TimeSpan Cpu, long MemoryBytes)> Processes(ProcessCluster cluster)
+    {
+        var found = new Dictionary<int, (TimeSpan, long)>();
+        foreach (var node in cluster.Nodes.Where(n => n.IsRunning))
+        {
+            using var process = Process.GetProcessById(node.ProcessId!.Value);
+            found.Add(process.Id, (process.TotalProcessorTime, process.WorkingSet64));
+        }
+
+        return found;
+    }
+}

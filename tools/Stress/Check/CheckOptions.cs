@@ -1,0 +1,35 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Stress.Check;
+
+/// <summary>The options of <c>tkv bench check</c>.</summary>
+internal sealed record CheckOptions
+{
+    /// <summary>One more than a region has replicas, so that replicas can move.</summary>
+    public const int Stores = 4;
+
+    /// <summary>The majority of a region's three replicas. If so many stores are away, some region may be without its majority.</summary>
+    public const int Majority = 2;
+
+    public required TimeSpan Duration { get; init; }
+
+    /// <summary>The number of clients in all processes together.</summary>
+    public required int Clients { get; init; }
+
+    public required int Processes { get; init; }
+
+    public required int Keys { get; init; }
+
+    /// <summary>Whether the clients make raw calls or run transactions.</summary>
+    public required KeyKind Workload { get; init; }
+
+    public required IReadOnlyList<FaultKind> Faults { get; init; }
+
+    public required int Seed { get; init; }
+
+    /// <summary>The file for the joined histories of all processes. Null: the history is kept only if the check fails.</summary>
+    public required string? HistoryFile { get; init; }
+
+    /// <summary>Returns the value of <c>--workload</c>.</summary>
+    public static string NameOf(KeyKind workload) => workload == KeyKind.Transactional ? "txn" : "raw";
+}

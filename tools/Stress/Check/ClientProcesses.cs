@@ -1,0 +1,135 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Globalization;
+using TiKvActors.Host.Playground;
+using TiKvActors.Host.Terminal;
+
+namespace TiKvActors.Stress.Check;
+
+/// <summary>
+/// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced by another, which has its own
+/// name and its own history. Each process stops when its standard input is closed.
+/// </summary>
+internal sealed class ClientProcesses(CheckOptions options, string directory, Action<string> messages) : IDisposable
+{
+    /// <summary>What a process prints when its calls begin.</summary>
+    public const string Connected = "connected";
+
+    /// <param name="Id">The process id, kept here because a disposed <see cref="System.Diagnostics.Process"/> can't tell it.</param>
+    private sealed record Running(Process Process, int Id);
+
+    private readonly ConcurrentDictionary<int, Running> _running = new();
+    private readonly ConcurrentDictionary<int, int> _starts = new();
+    private readonly ConcurrentQueue<string> _historyFiles = new();
+    private readonly TaskCompletionSource<string> _unexpectedEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private string _endpoints = "";
+    private string _routes = "";
+
+    /// <summary>The history files of all processes that were ever started.</summary>
+    public IEnumerable<string> HistoryFiles => _historyFiles;
+
+    /// <summary>The running processes by process id. Thread-safe.</summary>
+    public IReadOnlyDictionary<int, Party> Parties => _running.ToDictionary(p => p.Value.Id, p => Party.Client(p.Key));
+
+    /// <exception cref="CommandException">A process has ended by itself. Until that happens, the task doesn't complete.</exception>
+    public async Task EndAsync() => throw Failed(await _unexpectedEnd.Task);
+
+    /// <returns>Completes when all processes are connected.</returns>
+    /// <exception cref="CommandException">A process has failed.</exception>
+    /// <param name="routes">The addresses to which clients connect instead of the cluster's own.</param>
+    public async Task StartAsync(string endpoints, IReadOnlyDictionary<string, string> routes)
+    {
+        (_endpoints, _routes) = (endpoints, string.Join(',', routes.Select(r => $"{r.Key}={r.Value}")));
+        for (var number = 1; number <= options.Processes; number++)
+            Start(number);
+        foreach (var (number, running) in _running)
+        {
+            var line = await running.Process.StandardOutput.ReadLineAsync();
+            if (line != Connected)
+                throw Failed($"client process {number} did not connect; it printed: {line}");
+        }
+    }
+
+    /// <summary>Kills a process with SIGKILL. The calls that it was making stay without a completion in the history.</summary>
+    /// <returns>False if the process isn't running at the moment.</returns>
+    public async Task<bool> KillAsync(int number)
+    {
+        if (!_running.TryRemove(number, out var running))
+            return false;
+        var process = running.Process;
+        process.Kill();
+        await process.WaitForExitAsync();
+        process.Dispose();
+        return true;
+    }
+
+    public void Start(int number)
+    {
+        var life = _starts.AddOrUpdate(number, 1, (_, last) => last + 1);
+        var name = string.Create(CultureInfo.InvariantCulture, $"{number}.{life}");
+        var history = Path.Combine(directory, $"history-{name}.jsonl");
+        var clients = (options.Clients + number - 1) / options.Processes;
+        var seed = unchecked(options.Seed * 31 + number + (life - 1) * 1_000);
+        string Text(int value) => value.ToString(CultureInfo.InvariantCulture);
+        var process = ChildProcess.Start(typeof(ClientProcesses).Assembly,
+        [
+            "check-client", "--endpoint", _endpoints, "--routes", _routes, "--name", name, "--clients", Text(clients), "--keys", Text(options.Keys),
+            "--seed", Text(seed), "--history", history, "--workload", CheckOptions.NameOf(options.Workload),
+        ]);
+        process.ErrorDataReceived += (_, line) =>
+        {
+            if (line.Data is { } text)
+                messages($"client process {name}: {text}");
+        };
+        process.BeginErrorReadLine();
+        _historyFiles.Enqueue(history);
+        _running[number] = new Running(process, process.Id);
+        _ = WatchAsync(number, process, name);
+    }
+
+    /// <exception cref="CommandException">A process has failed.</exception>
+    public async Task StopAsync()
+    {
+        var all = _running.OrderBy(p => p.Key).Select(p => (Number: p.Key, p.Value.Process)).ToList();
+        _running.Clear();
+        foreach (var (_, process) in all)
+            process.StandardInput.Close();
+        foreach (var (number, process) in all)
+        {
+            await process.WaitForExitAsync();
+            var status = process.ExitCode;
+            process.Dispose();
+            if (status != ExitCode.Done)
+                throw Failed($"client process {number} ended with exit status {status}");
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (var (process, _) in _running.Values)
+        {
+            if (!process.HasExited)
+                process.Kill();
+            process.Dispose();
+        }
+
+        _running.Clear();
+    }
+
+    private static CommandException Failed(string why) => new(ExitCode.Failed, why);
+
+    private async Task WatchAsync(int number, Process process, string name)
+    {
+        try
+        {
+            await process.WaitForExitAsync();
+        }
+        catch (InvalidOperationException)
+        {
+            // The process was killed, and its object is disposed.
+        }
+
+        if (_running.TryGetValue(number, out var current) && ReferenceEquals(current.Process, process))
+            _unexpectedEnd.TrySetResult($"client process {name} ended unexpectedly");
+    }
+}

@@ -1,0 +1,24 @@
+using System.Globalization;
+using TiKvActors.Client;
+
+namespace TiKvActors.Stress.Check;
+
+/// <summary>The options that the clients of one process share, for every workload.</summary>
+/// <param name="Process">The name of the client process.</param>
+/// <param name="Routes">The addresses to connect to, by the addresses that the cluster gives.</param>
+internal sealed record LoadOptions(
+    string Endpoints, IReadOnlyDictionary<string, string> Routes, string Process, int Clients, int Keys, int Seed)
+{
+    /// <summary>The options of each client in the process.</summary>
+    public TikvClientOptions Client => new()
+    {
+        CallTimeout = TimeSpan.FromSeconds(10),
+        ConnectTimeout = TimeSpan.FromSeconds(60),
+        TranslateAddress = address => Routes.GetValueOrDefault(address, address),
+    };
+
+    public Random RandomOf(int client) => new(unchecked(Seed * 1_000 + client));
+
+    /// <summary>Returns the beginning of a client's values. Followed by a number, it is a value that no other client writes.</summary>
+    public string PrefixOf(int client) => string.Create(CultureInfo.InvariantCulture, $"{Process}.{client}.");
+}

@@ -1,0 +1,67 @@
+namespace TiKvActors.Stress.Check;
+
+/// <summary>A process of a check. Processes that are not a party, such as the tool itself, are never cut off.</summary>
+internal readonly record struct Party(bool IsStore, int Number)
+{
+    public static Party Store(int number) => new(true, number);
+
+    public static Party Client(int number) => new(false, number);
+}
+
+/// <summary>Decides what doesn't get through from one party to another. Cuts may overlap. Thread-safe.</summary>
+internal sealed class Network
+{
+    private readonly Lock _gate = new();
+    private readonly List<NetworkCut> _cuts = [];
+    private TaskCompletionSource _changed = NewChange();
+
+    /// <summary>Raised with each cut when it begins, on the thread that begins it.</summary>
+    public event Action<NetworkCut>? CutBegun;
+
+    /// <summary>Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null stands for a process that is never cut off.</summary>
+    public async Task ReachesAsync(Party? from, Party? to, CancellationToken cancellation)
+    {
+        if (from is not { } sender || to is not { } receiver)
+            return;
+        while (ChangeIfCut(sender, receiver) is { } change)
+            await change.WaitAsync(cancellation);
+    }
+
+    /// <summary>Whether new connections between the two parties are refused.</summary>
+    public bool Refuses(Party from, Party to)
+    {
+        lock (_gate)
+            return _cuts.Any(c => c.Resets && (c.Holds(from, to) || c.Holds(to, from)));
+    }
+
+    public void Begin(NetworkCut cut)
+    {
+        lock (_gate)
+            _cuts.Add(cut);
+        CutBegun?.Invoke(cut);
+    }
+
+    public void End(NetworkCut cut)
+    {
+        TaskCompletionSource changed;
+        lock (_gate)
+        {
+            _cuts.Remove(cut);
+            (changed, _changed) = (_changed, NewChange());
+        }
+
+        changed.SetResult();
+    }
+
+    private Task? ChangeIfCut(Party from, Party to)
+    {
+        lock (_gate)
+            return _cuts.Any(c => c.Holds(from, to)) ? _changed.Task : null;
+    }
+
+    private static TaskCompletionSource NewChange() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+}
+
+/// <param name="Holds">Whether data from the first party to the second is held back.</param>
+/// <param name="Resets">Whether connections are reset and refused instead.</param>
+internal sealed record NetworkCut(Func<Party, Party, bool> Holds, bool Resets);

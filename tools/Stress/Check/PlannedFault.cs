@@ -1,0 +1,127 @@
+using System.Globalization;
+
+namespace TiKvActors.Stress.Check;
+
+/// <summary>The kinds of faults that the checker causes.</summary>
+public enum FaultKind
+{
+    /// <summary>One store, sometimes all, is killed with SIGKILL and started again.</summary>
+    Kill,
+
+    /// <summary>A store, mostly a leader's, gets SIGSTOP for longer than a leader's lease, then SIGCONT.</summary>
+    Pause,
+
+    /// <summary>A store is stopped in an orderly way and started again.</summary>
+    Stop,
+
+    /// <summary>Data between stores no longer arrives, in both directions or in one. Sometimes every store is isolated.</summary>
+    Partition,
+
+    /// <summary>Data between clients and a store no longer arrives, in both directions or in one.</summary>
+    ClientPartition,
+
+    /// <summary>A client process is killed with SIGKILL during its calls, and replaced by another.</summary>
+    ClientKill,
+
+    /// <summary>The leadership of a region is transferred.</summary>
+    Transfer,
+
+    /// <summary>A region is split.</summary>
+    Split,
+
+    /// <summary>A region is merged into an adjacent one.</summary>
+    Merge,
+
+    /// <summary>A replica moves to another store.</summary>
+    Move,
+
+    /// <summary>PD moves leaders and replicas and merges regions at random, for a few seconds.</summary>
+    Shuffle,
+}
+
+/// <summary>The data that a cut in the network holds back.</summary>
+public enum CutDirection
+{
+    Both,
+
+    /// <summary>Data that others send to the store is held back.</summary>
+    In,
+
+    /// <summary>Data that the store sends to others is held back.</summary>
+    Out,
+}
+
+/// <summary>One fault as determined by the seed. What the cluster is doing when it begins is not determined.</summary>
+/// <param name="Number">Counted from 1.</param>
+/// <param name="At">The time since the first fault could begin. The fault begins later if earlier ones were delayed.</param>
+/// <param name="Length">How long a store or client is away, a link is cut, or PD shuffles. Zero if the fault has no duration.</param>
+/// <param name="Store">The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its place.</param>
+public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeSpan Length, int Store)
+{
+    /// <summary>Affects a store that leads a region at that time, if PD knows one; else <see cref="Store"/>.</summary>
+    public bool MeansLeader { get; init; }
+
+    /// <summary>Whether the fault may begin before the stores of earlier faults serve again. Together with those it may leave less than a majority.</summary>
+    public bool MayTakeMajority { get; init; }
+
+    /// <summary>Affects all stores.</summary>
+    public bool MeansAll { get; init; }
+
+    /// <summary>The other end of a partition; 0 for all other parties.</summary>
+    public int Other { get; init; }
+
+    public CutDirection Direction { get; init; }
+
+    /// <summary>Whether connections are reset and refused. Otherwise they stay open, and data arrives after the end of the cut.</summary>
+    public bool Resets { get; init; }
+
+    /// <summary>A random number that chooses a region or a key.</summary>
+    public int Choice { get; init; }
+
+    /// <summary>Returns how many stores can't be part of a majority during the fault.</summary>
+    public int StoresAway(int stores) => Kind switch
+    {
+        FaultKind.Kill or FaultKind.Pause or FaultKind.Stop => MeansAll ? stores : 1,
+        FaultKind.Partition => MeansAll ? stores : Other == 0 ? 1 : 0,
+        _ => 0,
+    };
+
+    /// <summary>Whether some clients may have to wait during the fault.</summary>
+    public bool MayStopService =>
+        Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.Stop or FaultKind.Partition or FaultKind.ClientPartition;
+
+    public bool IsOneWay => Kind is FaultKind.Partition or FaultKind.ClientPartition && Direction != CutDirection.Both;
+
+    public static string NameOf(FaultKind kind) => kind switch
+    {
+        FaultKind.ClientPartition => "client-partition",
+        FaultKind.ClientKill => "client-kill",
+        _ => kind.ToString().ToLowerInvariant(),
+    };
+
+    public override string ToString() => string.Create(
+        CultureInfo.InvariantCulture,
+        $"fault {Number}, planned at {At.TotalSeconds:0.0} s: {NameOf(Kind)}{About}{HowLong}");
+
+    private string HowLong =>
+        Length > TimeSpan.Zero ? string.Create(CultureInfo.InvariantCulture, $" for {Length.TotalSeconds:0.0} s") : "";
+
+    private string About => Kind switch
+    {
+        FaultKind.Kill or FaultKind.Pause or FaultKind.Stop => $" of {Victim}",
+        FaultKind.Partition when MeansAll => $" of all stores{How}",
+        FaultKind.Partition => $" between {Victim} and {(Other == 0 ? "all other stores" : $"store {Other}")}{How}",
+        FaultKind.ClientPartition => $" between {(Other == 0 ? "all clients" : $"client process {Other}")} and {Victim}{How}",
+        FaultKind.ClientKill => $" of client process {Other}",
+        _ => "",
+    };
+
+    private string Victim => MeansAll ? "all stores" : MeansLeader ? "the leader's store" : $"store {Store}";
+
+    private string How => Direction switch
+    {
+        CutDirection.In => $", only data to {Victim}",
+        CutDirection.Out => $", only data from {Victim}",
+        _ => Resets ? ", with resets" : "",
+    };
+}

@@ -1,0 +1,72 @@
+using System.Globalization;
+
+namespace TiKvActors.Stress.Check;
+
+/// <summary>Finds out which process opened a connection on loopback, from the tables that Linux keeps in /proc.</summary>
+internal static class SocketOwners
+{
+    private const string Table = "/proc/net/tcp";
+    private const int LocalAddress = 1, RemoteAddress = 2, Inode = 9;
+
+    /// <summary>Why the owners of connections can't be found; null if they can.</summary>
+    public static string? Problem =>
+        File.Exists(Table) ? null : $"partitions are skipped: they need {Table} (Linux) to find the process that opened a connection";
+
+    /// <param name="port">The port of the process that opened the connection.</param>
+    /// <param name="to">The port to which it connected.</param>
+    /// <returns>Null if it was none of the processes, or if the connection is already closed.</returns>
+    public static int? Find(int port, int to, IEnumerable<int> processes)
+    {
+        if (InodeOf(port, to) is not { } inode)
+            return null;
+        var socket = $"socket:[{inode}]";
+        foreach (var process in processes)
+            if (Holds(process, socket))
+                return process;
+        return null;
+    }
+
+    private static string? InodeOf(int port, int dialled)
+    {
+        var (local, remote) = (Suffix(port), Suffix(dialled));
+        foreach (var line in File.ReadLines(Table))
+        {
+            var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+            if (words.Length <= Inode)
+                continue;
+            var (from, to) = (words[LocalAddress], words[RemoteAddress]);
+            if (from.EndsWith(local, StringComparison.Ordinal) && to.EndsWith(remote, StringComparison.Ordinal))
+                return words[Inode];
+        }
+
+        return null;
+    }
+
+    private static string Suffix(int port) => string.Create(CultureInfo.InvariantCulture, $":{port:X4}");
+
+    private static bool Holds(int process, string socket)
+    {
+        try
+        {
+            return Directory.EnumerateFiles(string.Create(CultureInfo.InvariantCulture, $"/proc/{process}/fd")).Any(file => TargetOf(file) == socket);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The process has ended in the meantime.
+            return false;
+        }
+    }
+
+    /// <returns>Null if the process has closed the file in the meantime. Its other files may still be open.</returns>
+    private static string? TargetOf(string file)
+    {
+        try
+        {
+            return File.ResolveLinkTarget(file, returnFinalTarget: false)?.Name;
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+}

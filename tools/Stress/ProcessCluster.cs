@@ -1,0 +1,180 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
+using Google.Protobuf;
+using TiKvActors.Client;
+using TiKvActors.Host.Playground;
+using TiKvActors.Host.Terminal;
+
+namespace TiKvActors.Stress;
+
+/// <summary>
+/// A cluster for tests with faults: each store runs in its own process, on free ports, with its data in a directory that the caller chooses.
+/// </summary>
+internal sealed class ProcessCluster : IAsyncDisposable
+{
+    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+
+    private static readonly TimeSpan _connectInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly NodeProcess[] _nodes;
+    private readonly int _pds;
+
+    /// <param name="options">The result of <see cref="Options"/>.</param>
+    /// <param name="messages">Receives the output of the processes. Called on any thread.</param>
+    public ProcessCluster(PlaygroundOptions options, Action<string> messages)
+    {
+        _nodes = [.. Enumerable.Range(1, options.Stores).Select(n => new NodeProcess(n, options.DataDirectory!, options, messages))];
+        _pds = options.Pds;
+    }
+
+    public IReadOnlyList<NodeProcess> Nodes => _nodes;
+
+    /// <summary>PD's addresses, separated by commas.</summary>
+    public string Endpoints => string.Join(',', _nodes.Take(_pds).Select(n => n.PdAddress));
+
+    /// <summary>Returns options with free ports.</summary>
+    public static PlaygroundOptions Options(string root, int stores, int? pds = null) => new()
+    {
+        Stores = stores,
+        Pds = pds ?? PlaygroundOptions.PdsOf(stores),
+        DataDirectory = root,
+        ApiMode = null,
+        PortOffset = FreePortOffset(stores),
+        HasManagement = false,
+    };
+
+    /// <param name="options">The result of <see cref="Options"/>.</param>
+    /// <returns>The cluster, once it serves.</returns>
+    public static async Task<ProcessCluster> StartAsync(PlaygroundOptions options, Action<string> messages, CancellationToken cancellation)
+    {
+        var cluster = new ProcessCluster(options, messages);
+        try
+        {
+            await cluster.StartAsync(cancellation);
+            return cluster;
+        }
+        catch
+        {
+            await cluster.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <returns>Completes when the cluster serves.</returns>
+    public async Task StartAsync(CancellationToken cancellation)
+    {
+        await Task.WhenAll(_nodes.Select(n => n.StartAsync()));
+        await Task.WhenAll(_nodes.Select(n => n.ClientsServedAsync())).WaitAsync(_patience, cancellation);
+        await ServesAsync(cancellation);
+    }
+
+    /// <summary>Waits until a linearizable read of every region succeeds.</summary>
+    public async Task ServesAsync(CancellationToken cancellation)
+    {
+        await using var client = await ConnectAsync(new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
+        await client.Raw.ChecksumAsync(default, default, cancellation);
+    }
+
+    /// <summary>Resumes all paused nodes and starts those that are not running.</summary>
+    public Task HealAsync() => Task.WhenAll(_nodes.Select(n => n.IsPaused ? n.ResumeAsync() : n.StartAsync()));
+
+    /// <summary>
+    /// Waits until PD and the stores agree: the regions cover all keys, each region has replicas on the stores that PD names and on no others, and its
+    /// replicas have the same bytes at the same applied index.
+    /// </summary>
+    /// <returns>Null if they agree. Otherwise what differs after a minute.</returns>
+    public async Task<string?> DifferenceOfReplicasAsync(CancellationToken cancellation)
+    {
+        await using var client = await ConnectAsync(new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
+        var watch = Stopwatch.StartNew();
+        while (await FindDifferenceAsync(client.Admin, cancellation) is { } difference)
+        {
+            if (watch.Elapsed > _patience)
+                return difference;
+            await Task.Delay(TimeSpan.FromMilliseconds(200), cancellation);
+        }
+
+        return null;
+    }
+
+    private async Task<string?> FindDifferenceAsync(AdminApi admin, CancellationToken cancellation)
+    {
+        var checksums = await Task.WhenAll(_nodes.Select(n => n.AskAsync("checksums")));
+        // REGION@APPLIED-INDEX=CHECKSUM/KEYS of each replica.
+        var replicas = _nodes.Zip(checksums, (n, sums) => sums.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(sum => (n.Number, Sum: sum)))
+            .SelectMany(r => r).ToLookup(r => ulong.Parse(r.Sum.AsSpan(0, r.Sum.IndexOf('@', StringComparison.Ordinal)), CultureInfo.InvariantCulture));
+        var stores = (await admin.ListStoresAsync(cancellation)).ToDictionary(s => s.Id, s => _nodes.First(n => n.StoreAddress == s.Address).Number);
+        var regions = (await admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
+        var end = ByteString.Empty;
+        foreach (var region in regions)
+        {
+            if (!region.StartKey.Equals(end) || (region == regions[^1]) != region.EndKey.IsEmpty)
+                return $"region {region.Id} does not begin where the previous one ends, or does not end where the next one begins";
+            end = region.EndKey;
+            var found = replicas[region.Id].ToList();
+            if (!found.Select(r => r.Number).SequenceEqual(region.Peers.Select(p => stores[p.StoreId]).Order()) || found.DistinctBy(r => r.Sum).Count() != 1)
+                return $"region {region.Id} should be equal on stores {string.Join(", ", region.Peers.Select(p => stores[p.StoreId]).Order())}, but there is "
+                    + string.Join("; ", found.Select(r => $"{r.Sum} on store {r.Number}"));
+        }
+
+        return replicas.FirstOrDefault(r => regions.TrueForAll(region => region.Id != r.Key)) is { } unknown
+            ? $"store {unknown.First().Number} has region {unknown.Key}, which PD does not know"
+            : null;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(_nodes.Select(n => n.StopAsync(handsOver: false)));
+        foreach (var node in _nodes)
+            node.Dispose();
+    }
+
+    /// <summary>Creates a client as soon as a node accepts connections.</summary>
+    /// <exception cref="ConnectionFailedException">No node accepted connections for a minute.</exception>
+    public async Task<TikvClient> ConnectAsync(TikvClientOptions options, CancellationToken cancellation)
+    {
+        var watch = Stopwatch.StartNew();
+        while (true)
+        {
+            try
+            {
+                return await TikvClient.ConnectAsync(Endpoints, options, cancellation);
+            }
+            catch (ConnectionFailedException) when (watch.Elapsed < _patience)
+            {
+                await Task.Delay(_connectInterval, cancellation);
+            }
+        }
+    }
+
+    /// <summary>Finds an offset at which all ports of a cluster are free.</summary>
+    public static int FreePortOffset(int stores)
+    {
+        const int First = 5_000, Last = 9_800, Step = 30;
+        var start = Random.Shared.Next((Last - First) / Step) * Step;
+        for (var i = 0; i <= Last - First; i += Step)
+        {
+            var offset = First + (start + i) % (Last - First);
+            if (Enumerable.Range(1, stores).SelectMany(store => PlaygroundAddress.PortsOf(store, offset)).All(IsFree))
+                return offset;
+        }
+
+        throw new CommandException(ExitCode.Failed, "no free ports for a cluster were found");
+    }
+
+    private static bool IsFree(int port)
+    {
+        try
+        {
+            using var probe = new TcpListener(IPAddress.Loopback, port);
+            probe.Start();
+            return true;
+        }
+        catch (SocketException)
+        {
+            return false;
+        }
+    }
+}
