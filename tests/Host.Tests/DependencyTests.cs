@@ -15,7 +15,7 @@ public class DependencyTests
     [Theory]
     [InlineData("TiKvActors.Protocol", "Google.Protobuf", "Grpc.Core.Api")]
     [InlineData("TiKvActors.Raft", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf", "RocksDbSharp")]
     [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "TiKvActors.Regions", "Google.Protobuf")]

@@ -1,8 +1,8 @@
 using System.Globalization;
+using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Journal;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Tests;
 

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Text;
+using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 using PeerState = TiKvActors.Protocol.RaftServerpb.PeerState;
 
 namespace TiKvActors.Storage.Tests;
@@ -256,7 +256,7 @@ public sealed class DataEngineTests : IDisposable
         using (var writer = EngineOptions.NewTableWriter())
         {
             writer.Open(file);
-            writer.Put(Keys.Data(ColumnFamily.Default, "a"u8), "1"u8);
+            writer.Put(Keys.Data(ColumnFamily.Default, "a"u8), "1"u8.ToArray());
             writer.Finish();
         }
         using var end = new CancellationTokenSource();

@@ -1,5 +1,5 @@
+using RocksDbSharp;
 using TiKvActors.Storage.Journal;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Tests;
 
@@ -146,7 +146,7 @@ public class GroupCommitTests
             if (_error is { } error)
                 throw error;
             lock (BatchSizes)
-                BatchSizes.Add(batch.Count);
+                BatchSizes.Add(batch.Count());
         }
     }
 }

@@ -1,5 +1,5 @@
+using RocksDbSharp;
 using TiKvActors.Storage.Journal;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Tests;
 
@@ -211,12 +211,7 @@ public sealed class JournalEngineTests : IDisposable
     }
 
     // Opens the journal's database directly. The store must be closed.
-    private Database OpenRaft()
-    {
-        using var options = new DbOptions();
-        using var familyOptions = new ColumnFamilyOptions();
-        return Database.Open(options, Path.Combine(_store.Directory, "raft"), familyOptions, "default");
-    }
+    private RocksDb OpenRaft() => RocksDb.Open(new DbOptions(), Path.Combine(_store.Directory, "raft"), new RocksDbSharp.ColumnFamilies());
 
     private Task Append(string id, params long[] numbers) => _store.Engines.Journal.AppendAsync(id, numbers
         .Select(n => (n, JournalRecords.Encode(

@@ -1,8 +1,8 @@
 using System.Text;
 using Google.Protobuf;
+using RocksDbSharp;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Storage.Tests;
@@ -80,7 +80,7 @@ internal sealed class TestStore : IDisposable
     }
 
     // The numbers drop only after the obsolete files are deleted.
-    private static bool IsIdle(Database db, ColumnFamilyHandle family) =>
+    private static bool IsIdle(RocksDb db, ColumnFamilyHandle family) =>
         new[] { "mem-table-flush-pending", "num-running-flushes", "compaction-pending", "num-running-compactions" }
             .All(name => db.GetProperty($"rocksdb.{name}", family) == "0");
 

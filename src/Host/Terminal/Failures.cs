@@ -1,10 +1,10 @@
 using System.Net.Sockets;
 using Akka.Configuration;
 using Akka.Remote;
+using RocksDbSharp;
 using TiKvActors.Client;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Storage;
-using TiKvActors.Storage.RocksDb;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Host.Terminal;

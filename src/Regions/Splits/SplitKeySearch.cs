@@ -85,8 +85,17 @@ internal static class SplitKeySearch
                 cursor.SeekToFirst();
             }
 
-            for (var i = _cursors.Count - 1; i >= 0; i--)
-                RemoveIfAtEnd(i);
+            try
+            {
+                for (var i = _cursors.Count - 1; i >= 0; i--)
+                    RemoveIfAtEnd(i);
+            }
+            catch
+            {
+                // A read has failed. Open cursors would keep the engine from closing.
+                Dispose();
+                throw;
+            }
         }
 
         public ReadOnlySpan<byte> Key => _cursors[_current].Rows.Key;

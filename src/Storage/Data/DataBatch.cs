@@ -1,8 +1,9 @@
 using System.Buffers;
 using Google.Protobuf;
+using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Storage.RocksDb;
+using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
 
@@ -15,12 +16,14 @@ public sealed class DataBatch : IDataBatch
     private const int StackBytes = 512;
 
     private readonly DataEngine _engine;
+    private WriteBatch? _writes = new();
 
     internal DataBatch(DataEngine engine) => _engine = engine;
 
-    internal WriteBatch Writes { get; } = new();
+    // RocksDbSharp doesn't check whether a batch is disposed, and RocksDB would crash the process.
+    internal WriteBatch Writes => _writes ?? throw new ObjectDisposedException(nameof(DataBatch));
 
-    public int Count => Writes.Count;
+    public int Count => Writes.Count();
 
     /// <summary>The size of the keys and values put since the last <see cref="Clear"/>, in bytes.</summary>
     public long PutBytes { get; private set; }
@@ -88,7 +91,7 @@ public sealed class DataBatch : IDataBatch
         PutBytes = 0;
     }
 
-    public void Dispose() => Writes.Dispose();
+    public void Dispose() => Interlocked.Exchange(ref _writes, null)?.Dispose();
 
     internal void PutLocal(ColumnFamily family, ReadOnlySpan<byte> key, IMessage record) =>
         Writes.Put(key, record.ToByteArray(), _engine.Handle(family));

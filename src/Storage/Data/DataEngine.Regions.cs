@@ -1,7 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Data;
 
@@ -29,20 +28,19 @@ public sealed partial class DataEngine
     /// <exception cref="CorruptionException"/>
     public IReadOnlyList<RegionLocalState> ReadRegionStates()
     {
-        EnterUse();
+        _gate.Enter();
         try
         {
             var states = new List<RegionLocalState>();
-            using var iterator = _db.NewIterator(
-                Handle(ColumnFamily.Raft), new ReadOptions().SetIterateBounds(Keys.RegionMetaStart, Keys.RegionMetaEnd));
-            for (iterator.SeekToFirst(); iterator.Valid; iterator.Next())
-                states.Add(new RecordReader<RegionLocalState>(NameOf(ColumnFamily.Raft), iterator.Key.ToArray(), RegionLocalState.Parser)
-                    .Read(iterator.Value));
+            using var iterator = _db.NewRangeIterator(Keys.RegionMetaStart, Keys.RegionMetaEnd, Handle(ColumnFamily.Raft));
+            for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
+                states.Add(iterator.Value(
+                    new RecordReader<RegionLocalState>(NameOf(ColumnFamily.Raft), iterator.Key(), RegionLocalState.Parser)));
             return states;
         }
         finally
         {
-            ExitUse();
+            _gate.Exit();
         }
     }
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using TiKvActors.Storage.RocksDb;
+using RocksDbSharp;
+using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
 
@@ -48,8 +49,8 @@ public sealed partial class DataEngine
         }
 
         var (handle, from, to) = (Handle(family), Keys.Data(family, start), Keys.DataRangeEnd(family, end));
-        var bytes = _db.ApproximateSize(handle, from, to, SizeOf.TableFiles) * ExpansionOf(family)
-            + _db.ApproximateSize(handle, from, to, SizeOf.Memtables);
+        var bytes = _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeFiles) * ExpansionOf(family)
+            + _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeMemtable);
         var rowBytes = (double)sample.Bytes / sample.Rows;
         var rows = Math.Max(sample.Rows, bytes / (rowBytes + RowOverheadBytes));
         return new RangeSize((long)(rows * rowBytes), (long)rows);

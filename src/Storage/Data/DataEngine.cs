@@ -1,7 +1,7 @@
 using Google.Protobuf;
+using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Data;
 
@@ -12,7 +12,7 @@ namespace TiKvActors.Storage.Data;
 public sealed partial class DataEngine : IDataEngine
 {
     private readonly UseGate _gate;
-    private readonly Database _db;
+    private readonly RocksDb _db;
     private readonly ColumnFamilyHandle[] _families;
     private readonly FailPoints _failPoints;
     private readonly string _path;
@@ -20,6 +20,7 @@ public sealed partial class DataEngine : IDataEngine
     private readonly CallWatch _watch;
     private readonly TaskCompletionSource<DataEngineFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private DataEngineFailedException? _failure;
+    private volatile bool _isClosed;
     private long _writes;
     private long _syncedWrites;
     private long _syncs;
@@ -38,8 +39,8 @@ public sealed partial class DataEngine : IDataEngine
         // index is below its truncated index.
         LogDamage = WriteAheadLog.CutAtDamage(path);
         WriteAheadLog.CreateIfMissing(path);
-        using var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
-        using var familyOptions = EngineOptions.Family(settings, cache);
+        var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
+        var familyOptions = EngineOptions.Family(settings, cache);
         _db = EngineOptions.Open(databaseOptions, path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(
             $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
@@ -98,7 +99,7 @@ public sealed partial class DataEngine : IDataEngine
                 return;
             var covered = Volatile.Read(ref _writes);
             _failPoints.Hit(FailPoints.DataSync);
-            _db.FlushWal(sync: true);
+            _db.SyncWal();
             _syncedWrites = covered;
             Interlocked.Increment(ref _syncs);
         }
@@ -153,22 +154,25 @@ public sealed partial class DataEngine : IDataEngine
         }
     }
 
-    internal Database Db => _db;
+    internal RocksDb Db => _db;
 
-    internal ColumnFamilyHandle Handle(ColumnFamily family) => _families[(int)family];
+    internal UseGate Gate => _gate;
+
+    /// <exception cref="ObjectDisposedException">The engine is closed. A batch can outlive it.</exception>
+    internal ColumnFamilyHandle Handle(ColumnFamily family)
+    {
+        ObjectDisposedException.ThrowIf(_isClosed, this);
+        return _families[(int)family];
+    }
 
     internal string NameOf(ColumnFamily family) => $"{_path} ({ColumnFamilies.NameOf(family)})";
-
-    internal void EnterUse() => _gate.Enter();
-
-    internal void ExitUse() => _gate.Exit();
 
     /// <summary>
     /// Ingests the rows of a table file in one step, over older rows. The file stays, so that this can be repeated after a crash. The time
     /// limit for writes doesn't apply, because a large file takes long. Concurrent writes still detect a disk that hangs.
     /// </summary>
     internal void Ingest(ColumnFamily family, string file) =>
-        Change(() => _db.IngestExternalFile(file, Handle(family)), isWatched: false);
+        Change(() => _db.IngestExternalFiles([file], EngineOptions.IngestByLink, Handle(family)), isWatched: false);
 
     internal void WriteIdentity(StoreIdentity identity)
     {
@@ -184,12 +188,13 @@ public sealed partial class DataEngine : IDataEngine
     {
         if (!_gate.Close(timeout))
             return;
+        _isClosed = true;
         _watch.Dispose();
         // Sync the log, so that even a power failure right after closing loses no writes.
         try
         {
             if (Volatile.Read(ref _failure) is null)
-                _db.FlushWal(sync: true);
+                _db.SyncWal();
         }
         finally
         {
@@ -230,7 +235,7 @@ public sealed partial class DataEngine : IDataEngine
         _gate.Enter();
         try
         {
-            return _db.Get(key, new RecordReader<T>(NameOf(family), key.ToArray(), parser).Read, Handle(family));
+            return _db.Get(key, new RecordReader<T>(NameOf(family), key.ToArray(), parser), Handle(family));
         }
         finally
         {

@@ -1,8 +1,8 @@
 using System.Buffers;
 using Google.Protobuf;
+using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Data;
 
@@ -16,6 +16,9 @@ public sealed class DataSnapshot : IDataSnapshot
 
     /// <summary>The number of deleted rows that a cursor may skip in one step, on threads that must not block.</summary>
     private const ulong MaxSkipped = 1000;
+
+    /// <summary>RocksDB's <c>kBlockCacheTier</c>: a read fails if it needs more than the write buffers and the block cache.</summary>
+    private const int BlockCacheTier = 1;
 
     private readonly DataEngine _engine;
     private readonly Snapshot _snapshot;
@@ -36,7 +39,12 @@ public sealed class DataSnapshot : IDataSnapshot
     internal ReadOptions NewReadOptions()
     {
         var options = new ReadOptions().SetSnapshot(_snapshot);
-        return _onlyMemory ? options.SetReadTier(ReadTier.Memory).SetMaxSkippableInternalKeys(MaxSkipped) : options;
+        if (_onlyMemory)
+        {
+            options.SetReadTier(BlockCacheTier);
+            Native.Instance.rocksdb_readoptions_set_max_skippable_internal_keys(options.Handle, MaxSkipped);
+        }
+        return options;
     }
 
     /// <summary>Returns the value, or null if the key doesn't exist.</summary>
@@ -76,15 +84,14 @@ public sealed class DataSnapshot : IDataSnapshot
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
             return;
-        _options.Dispose();
         _snapshot.Dispose();
-        _engine.ExitUse();
+        _engine.Gate.Exit();
     }
 
     private T? ReadLocal<T>(byte[] key, MessageParser<T> parser) where T : class, IMessage<T>, new()
     {
         ObjectDisposedException.ThrowIf(_disposed != 0, this);
         return _engine.Db.Get(
-            key, new RecordReader<T>(_engine.NameOf(ColumnFamily.Raft), key, parser).Read, _engine.Handle(ColumnFamily.Raft), _options);
+            key, new RecordReader<T>(_engine.NameOf(ColumnFamily.Raft), key, parser), _engine.Handle(ColumnFamily.Raft), _options);
     }
 }

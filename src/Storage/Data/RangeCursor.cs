@@ -1,19 +1,22 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using TiKvActors.Storage.RocksDb;
+using RocksDbSharp;
+using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
 /// Iterates over the keys of one column family in [start, end), in either direction:
 /// <c>for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())</c>. Keys are region keys. <see cref="Valid"/> throws if a read failed.
-/// Not thread-safe.
+/// Keeps the engine open until it is disposed. Not thread-safe.
 /// </summary>
 public sealed unsafe class RangeCursor : IRangeCursor
 {
-    private readonly Iterator _iterator;
+    private readonly DataEngine _engine;
     private readonly ColumnFamily _family;
     private readonly int _prefixBytes;
+    private Iterator? _iterator;
+    private bool _isAtKey;
 
     // Points to the current key in RocksDB's memory, because scans look at each key several times. Null after every move, until the key is
     // read.
@@ -22,18 +25,19 @@ public sealed unsafe class RangeCursor : IRangeCursor
 
     internal RangeCursor(DataSnapshot snapshot, ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache)
     {
+        _engine = snapshot.Engine;
         _family = family;
         _prefixBytes = Keys.DataPrefix(family).Length;
         var (from, to) = (Keys.Data(family, start), Keys.DataRangeEnd(family, end));
         // RocksDB doesn't accept inverted bounds. An inverted range is empty.
         if (to.AsSpan().SequenceCompareTo(from) < 0)
             to = from;
-        _iterator = snapshot.Engine.Db.NewIterator(
-            snapshot.Engine.Handle(family), snapshot.NewReadOptions().SetIterateBounds(from, to).SetFillCache(fillCache));
+        _iterator = _engine.Db.NewRangeIterator(from, to, _engine.Handle(family), snapshot.NewReadOptions().SetFillCache(fillCache));
+        _engine.Gate.EnterNested();
     }
 
     /// <exception cref="RocksDbException">The last move failed because of a disk error or a damaged file.</exception>
-    public bool Valid => _iterator.Valid;
+    public bool Valid => _isAtKey || OpenIterator.ValidOrThrow();
 
     /// <summary>Valid until the cursor moves.</summary>
     public ReadOnlySpan<byte> Key
@@ -42,7 +46,7 @@ public sealed unsafe class RangeCursor : IRangeCursor
         {
             if (_key is null)
             {
-                var key = _iterator.Key[_prefixBytes..];
+                var key = PositionedIterator.GetKeySpan()[_prefixBytes..];
                 _key = (byte*)Unsafe.AsPointer(ref MemoryMarshal.GetReference(key));
                 _keyBytes = key.Length;
             }
@@ -51,27 +55,40 @@ public sealed unsafe class RangeCursor : IRangeCursor
     }
 
     /// <summary>Valid until the cursor moves.</summary>
-    public ReadOnlySpan<byte> Value => _iterator.Value;
+    public ReadOnlySpan<byte> Value => PositionedIterator.GetValueSpan();
 
-    public void SeekToFirst() => Moving().SeekToFirst();
+    // RocksDbSharp checks neither of these two conditions, and RocksDB would crash the process.
+    private Iterator OpenIterator => _iterator ?? throw new ObjectDisposedException(nameof(RangeCursor));
 
-    public void SeekToLast() => Moving().SeekToLast();
+    private Iterator PositionedIterator => Valid ? OpenIterator : throw new InvalidOperationException("the cursor is not at a key");
+
+    public void SeekToFirst() => NoteMove(OpenIterator.SeekToFirst());
+
+    public void SeekToLast() => NoteMove(OpenIterator.SeekToLast());
 
     /// <summary>Moves to the first key at or after the given one.</summary>
-    public void Seek(ReadOnlySpan<byte> regionKey) => Moving().Seek(Keys.Data(_family, regionKey));
+    public void Seek(ReadOnlySpan<byte> regionKey) => NoteMove(OpenIterator.Seek(Keys.Data(_family, regionKey)));
 
     /// <summary>Moves to the last key at or before the given one.</summary>
-    public void SeekForPrev(ReadOnlySpan<byte> regionKey) => Moving().SeekForPrev(Keys.Data(_family, regionKey));
+    public void SeekForPrev(ReadOnlySpan<byte> regionKey) => NoteMove(OpenIterator.SeekForPrev(Keys.Data(_family, regionKey)));
 
-    public void Next() => Moving().Next();
+    public void Next() => NoteMove(PositionedIterator.Next());
 
-    public void Prev() => Moving().Prev();
+    public void Prev() => NoteMove(PositionedIterator.Prev());
 
-    public void Dispose() => Moving().Dispose();
-
-    private Iterator Moving()
+    public void Dispose()
     {
+        if (Interlocked.Exchange(ref _iterator, null) is not { } iterator)
+            return;
+        _isAtKey = false;
         _key = null;
-        return _iterator;
+        iterator.Dispose();
+        _engine.Gate.Exit();
+    }
+
+    private void NoteMove(Iterator iterator)
+    {
+        _isAtKey = iterator.Valid();
+        _key = null;
     }
 }

@@ -1,6 +1,6 @@
+using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Storage.RocksDb;
 using PeerState = TiKvActors.Protocol.RaftServerpb.PeerState;
 
 namespace TiKvActors.Storage.Data;

@@ -1,5 +1,5 @@
+using RocksDbSharp;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Data;
 
@@ -77,7 +77,7 @@ public sealed class StagedSnapshot : IStagedSnapshot
         {
             var writer = WriterOf(chunk.Family);
             foreach (var row in chunk.Rows)
-                writer.Put(Keys.Data(chunk.Family, row.Key.Span), row.Value.Span);
+                writer.Put(Keys.Data(chunk.Family, row.Key.Span), row.Value.ToByteArray());
         }
         _nextChunk++;
         _engine.FailPoints.Hit(FailPoints.ChunkStaged);

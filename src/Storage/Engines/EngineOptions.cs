@@ -1,4 +1,6 @@
-using TiKvActors.Storage.RocksDb;
+using System.Diagnostics.CodeAnalysis;
+using System.Text;
+using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
@@ -7,6 +9,19 @@ internal static class EngineOptions
 {
     private const int TableFormatVersion = 5;
     private const int BlockBytes = 16 << 10;
+    private const int BytesPerSync = 1 << 20;
+
+    // The upper two levels are rewritten soon, so compressing them isn't worth the time.
+    private static readonly Compression[] _compressionPerLevel =
+        [Compression.No, Compression.No, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Zstd];
+
+    /// <summary>Makes a write return only when it is durable.</summary>
+    public static WriteOptions SyncedWrite { get; } = new WriteOptions().SetSync(true);
+
+    /// <summary>
+    /// Makes the database take a hard link to an ingested file, or else a copy. The file may be deleted afterwards, but never changed.
+    /// </summary>
+    public static IngestExternalFileOptions IngestByLink { get; } = NewIngestByLink();
 
     public static DbOptions Database(EngineSettings settings) => new DbOptions()
         .SetCreateIfMissing()
@@ -14,47 +29,79 @@ internal static class EngineOptions
         .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
         .SetMaxBackgroundFlushes(settings.MaxBackgroundFlushes)
         .SetMaxOpenFiles(settings.MaxOpenFiles)
-        .SetMaxTotalWalSize(settings.MaxWalBytes)
-        .SetBytesPerSync(1 << 20)
+        .SetMaxTotalWalSize((ulong)settings.MaxWalBytes)
+        .SetBytesPerSync(BytesPerSync)
         .SetKeepLogFileNum(4)
         .SetMaxLogFileSize(8 << 20)
         // Errors go to our own log. If a RocksDB built with assertions has failed to write a log line because the disk was full, it ends
         // the process at the next one.
         .SetInfoLogLevel(InfoLogLevel.Fatal)
-        .SkipStatsUpdateOnOpen();
+        .SkipStatsUpdateOnOpen(true);
 
+    public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) => new ColumnFamilyOptions()
+        .SetBlockBasedTableFactory(Table()
+            .SetBlockCache(cache.Cache)
+            .SetFilterPolicy(BloomFilterPolicy.Create(settings.BloomBitsPerKey, use_block_based_builder: false)))
+        .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
+        .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
+        .SetLevelCompactionDynamicLevelBytes(true)
+        .SetCompressionPerLevel(_compressionPerLevel, (ulong)_compressionPerLevel.Length);
+
+    /// <summary>
+    /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has lost whole records
+    /// at its end, and goes on with the newer log.
+    /// </summary>
+    public static DbOptions TrackAndVerifyWals(this DbOptions options)
+    {
+        Native.Instance.rocksdb_options_set_track_and_verify_wals(options.Handle, 1);
+        return options;
+    }
+
+    /// <summary>
+    /// Makes write buffers remember the last insertion for each prefix of this length, and search for the next one's place from there.
+    /// </summary>
+    public static unsafe ColumnFamilyOptions SetInsertHintPrefix(this ColumnFamilyOptions options, int bytes)
+    {
+        // RocksDB's C API has no function for this option.
+        fixed (byte* text = Encoding.UTF8.GetBytes($"memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}\0"))
+            Native.Instance.rocksdb_get_options_from_string(options.Handle, (nint)text, options.Handle);
+        return options;
+    }
+
+    /// <param name="families">The names of the column families. "default" exists even if it is not among them.</param>
     /// <exception cref="RocksDbException">The disk failed, or RocksDB found damage.</exception>
     /// <exception cref="CorruptionException">There is damage that RocksDB doesn't detect.</exception>
-    public static Database Open(DbOptions options, string path, ColumnFamilyOptions familyOptions, params string[] families)
+    [SuppressMessage("Usage", "CA1816", Justification = "The finalizer of RocksDb must never run.")]
+    public static RocksDb Open(DbOptions options, string path, ColumnFamilyOptions familyOptions, params string[] families)
     {
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
         WriteAheadLog.CheckManifest(path);
-        return RocksDb.Database.Open(options, path, familyOptions, families);
+        var descriptors = new RocksDbSharp.ColumnFamilies(familyOptions);
+        foreach (var name in families)
+            descriptors.Add(name, familyOptions);
+        var db = RocksDb.Open(options, path, descriptors);
+        // An engine that is never closed stays open. The finalizer would close it in spite of its snapshots and cursors, and crash.
+        GC.SuppressFinalize(db);
+        return db;
     }
 
     /// <summary>Returns a writer of a table file that is written outside of an engine and then ingested.</summary>
     public static SstFileWriter NewTableWriter()
     {
-        using var table = new BlockBasedTableOptions().SetBlockSize(BlockBytes).SetFormatVersion(TableFormatVersion);
-        using var options = new ColumnFamilyOptions().SetBlockBasedTableFactory(table).SetCompression(Compression.Lz4);
-        return new SstFileWriter(options);
+        var environment = new EnvOptions();
+        // Hand the file to the disk piece by piece. One large sync at the end would hold up the journal's syncs.
+        Native.Instance.rocksdb_envoptions_set_bytes_per_sync(environment.Handle, BytesPerSync);
+        return new SstFileWriter(environment, new ColumnFamilyOptions().SetBlockBasedTableFactory(Table()).SetCompression(Compression.Lz4));
     }
 
-    public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache)
+    private static BlockBasedTableOptions Table() =>
+        new BlockBasedTableOptions().SetBlockSize(BlockBytes).SetFormatVersion(TableFormatVersion);
+
+    private static IngestExternalFileOptions NewIngestByLink()
     {
-        using var table = new BlockBasedTableOptions()
-            .SetBlockCache(cache.Cache)
-            .SetBloomFilter(settings.BloomBitsPerKey)
-            .SetBlockSize(BlockBytes)
-            .SetFormatVersion(TableFormatVersion);
-        // The upper two levels are rewritten soon, so compressing them isn't worth the time.
-        return new ColumnFamilyOptions()
-            .SetBlockBasedTableFactory(table)
-            .SetWriteBufferSize(settings.WriteBufferBytes)
-            .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
-            .SetLevelCompactionDynamicLevelBytes(true)
-            .SetCompressionPerLevel(
-                Compression.No, Compression.No, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Zstd);
+        var options = new IngestExternalFileOptions();
+        Native.Instance.rocksdb_ingestexternalfileoptions_set_link_files(options.Handle, 1);
+        return options;
     }
 }

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using RocksDbSharp;
 using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Storage.Engines;
@@ -6,9 +7,10 @@ namespace TiKvActors.Storage.Engines;
 /// <summary>
 /// Parses a record in RocksDB's memory, without copying it. Throws a <see cref="CorruptionException"/> with file and key if that fails.
 /// </summary>
-internal sealed class RecordReader<T>(string file, byte[] key, MessageParser<T> parser) where T : class, IMessage<T>, new()
+internal sealed class RecordReader<T>(string file, byte[] key, MessageParser<T> parser) : ISpanDeserializer<T>
+    where T : class, IMessage<T>, new()
 {
-    public T Read(ReadOnlySpan<byte> record)
+    public T Deserialize(ReadOnlySpan<byte> record)
     {
         try
         {

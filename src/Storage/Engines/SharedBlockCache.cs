@@ -1,4 +1,4 @@
-using TiKvActors.Storage.RocksDb;
+using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
@@ -7,7 +7,7 @@ public sealed class SharedBlockCache(long capacityBytes)
 {
     public long CapacityBytes { get; } = capacityBytes;
 
-    public long UsedBytes => Cache.GetUsage();
+    public long UsedBytes => (long)Cache.GetUsage();
 
-    internal Cache Cache { get; } = new(capacityBytes);
+    internal Cache Cache { get; } = Cache.CreateLru((ulong)capacityBytes);
 }

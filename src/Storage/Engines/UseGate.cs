@@ -1,4 +1,4 @@
-using TiKvActors.Storage.RocksDb;
+using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
@@ -11,11 +11,8 @@ internal sealed class UseGate(string name)
     // The state is the number of users. While the gate is closing or closed, this constant is added to it.
     private const int Closing = int.MinValue / 2;
 
-    // RocksDB's PerfLevel::kDisable.
-    private const int PerfLevelDisable = 1;
-
     [ThreadStatic]
-    private static bool _countsNothing;
+    private static bool _perfCountersDisabled;
 
     private readonly object _empty = new();
     private int _state;
@@ -25,14 +22,17 @@ internal sealed class UseGate(string name)
     {
         if (Interlocked.Increment(ref _state) > 0)
         {
-            if (!_countsNothing)
-                StopCounting();
+            if (!_perfCountersDisabled)
+                DisablePerfCounters();
             return;
         }
 
         Exit();
         throw new ObjectDisposedException(name);
     }
+
+    /// <summary>Enters once more, even while the gate is closing. The caller must already be inside.</summary>
+    public void EnterNested() => Interlocked.Increment(ref _state);
 
     public void Exit()
     {
@@ -46,10 +46,10 @@ internal sealed class UseGate(string name)
     /// Turns off RocksDB's performance counters on the current thread. They count every comparison of keys, which took 5 % of a store's
     /// CPU, and nothing reads them.
     /// </summary>
-    private static void StopCounting()
+    private static void DisablePerfCounters()
     {
-        Native.rocksdb_set_perf_level(PerfLevelDisable);
-        _countsNothing = true;
+        Native.Instance.rocksdb_set_perf_level(PerfLevel.Disable);
+        _perfCountersDisabled = true;
     }
 
     /// <returns>False if the gate was already closed.</returns>

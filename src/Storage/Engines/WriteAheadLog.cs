@@ -78,7 +78,7 @@ internal static class WriteAheadLog
 
     /// <summary>
     /// Gives an existing database an empty log if it has none, as after a crash in its first start. RocksDB refuses such a database if it
-    /// verifies logs (<see cref="RocksDb.DbOptions.TrackAndVerifyWals"/>).
+    /// verifies logs (<see cref="EngineOptions.TrackAndVerifyWals"/>).
     /// </summary>
     public static void CreateIfMissing(string directory)
     {

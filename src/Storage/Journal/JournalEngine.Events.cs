@@ -1,4 +1,5 @@
-using TiKvActors.Storage.RocksDb;
+using RocksDbSharp;
+using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Journal;
 
@@ -42,12 +43,12 @@ public sealed partial class JournalEngine
         var first = Math.Max(from, HeadOf(number).DeletedTo + 1);
         if (to < first)
             return events;
-        using var iterator = _db.NewIterator(null, new ReadOptions().SetIterateBounds(
-            Keys.Event(number, first), to == long.MaxValue ? Keys.Event(number + 1, 0) : Keys.Event(number, to + 1)));
+        using var iterator = _db.NewRangeIterator(
+            Keys.Event(number, first), to == long.MaxValue ? Keys.Event(number + 1, 0) : Keys.Event(number, to + 1));
         long bytes = 0;
-        for (iterator.SeekToFirst(); iterator.Valid && bytes < maxBytes && events.Count < maxEvents; iterator.Next())
+        for (iterator.SeekToFirst(); iterator.ValidOrThrow() && bytes < maxBytes && events.Count < maxEvents; iterator.Next())
         {
-            var stored = JournalRecords.DecodeEvent(_path, iterator.Key, iterator.Value);
+            var stored = JournalRecords.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
             bytes += stored.Payload.Length;
             events.Add(stored);
         }
@@ -79,10 +80,9 @@ public sealed partial class JournalEngine
         if (!_numbers.TryGetValue(persistenceId, out var number))
             return 0;
         var head = HeadOf(number);
-        using var iterator = _db.NewIterator(
-            null, new ReadOptions().SetIterateBounds(Keys.Event(number, head.DeletedTo + 1), Keys.Event(number + 1, 0)));
+        using var iterator = _db.NewRangeIterator(Keys.Event(number, head.DeletedTo + 1), Keys.Event(number + 1, 0));
         iterator.SeekToLast();
-        var last = iterator.Valid ? Keys.SequenceNrOf(iterator.Key) : 0;
+        var last = iterator.ValidOrThrow() ? Keys.SequenceNrOf(iterator.GetKeySpan()) : 0;
         return Math.Max(head.Highest, last);
     });
 
@@ -96,7 +96,7 @@ public sealed partial class JournalEngine
             return Task.CompletedTask;
         var highest = ReadHighestSequenceNr(persistenceId);
         var head = new JournalHead(highest, Math.Min(toSequenceNr, highest));
-        if (head.DeletedTo <= HeadOf(number).DeletedTo)
+        if (head.DeletedTo <= Use(() => HeadOf(number)).DeletedTo)
             return Task.CompletedTask;
         _failPoints.Hit(FailPoints.JournalDeletion);
         return _commits.Submit((Engine: this, persistenceId, number, head), static (batch, s) =>
@@ -131,6 +131,7 @@ public sealed partial class JournalEngine
     /// </summary>
     private bool IsStill(string persistenceId, ulong number) => _numbers.TryGetValue(persistenceId, out var now) && now == number;
 
+    /// <summary>Returns the head of a persistence id's events. May read the database, so call it only inside the gate.</summary>
     private JournalHead HeadOf(ulong number) => _heads.GetOrAdd(number, static (n, engine) =>
     {
         var key = Keys.Head(n);

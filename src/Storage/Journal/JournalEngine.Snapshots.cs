@@ -1,4 +1,4 @@
-using TiKvActors.Storage.RocksDb;
+using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Journal;
 
@@ -49,11 +49,11 @@ public sealed partial class JournalEngine
         var snapshots = new List<StoredSnapshot>();
         if (!_numbers.TryGetValue(persistenceId, out var number) || maxSequenceNr < minSequenceNr || maxSequenceNr < 0)
             return snapshots;
-        using var iterator = _db.NewIterator(null, new ReadOptions().SetIterateBounds(
+        using var iterator = _db.NewRangeIterator(
             Keys.Snapshot(number, Math.Max(0, minSequenceNr)),
-            maxSequenceNr == long.MaxValue ? Keys.Snapshot(number + 1, 0) : Keys.Snapshot(number, maxSequenceNr + 1)));
-        for (iterator.SeekToLast(); iterator.Valid; iterator.Prev())
-            snapshots.Add(JournalRecords.DecodeSnapshot(_path, iterator.Key, iterator.Value));
+            maxSequenceNr == long.MaxValue ? Keys.Snapshot(number + 1, 0) : Keys.Snapshot(number, maxSequenceNr + 1));
+        for (iterator.SeekToLast(); iterator.ValidOrThrow(); iterator.Prev())
+            snapshots.Add(JournalRecords.DecodeSnapshot(_path, iterator.GetKeySpan(), iterator.GetValueSpan()));
         return snapshots;
     });
 }

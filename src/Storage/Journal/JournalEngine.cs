@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Storage.Journal;
 
@@ -16,7 +16,7 @@ public sealed partial class JournalEngine
 {
     private readonly UseGate _gate;
     private readonly DbOptions _options;
-    private readonly Database _db;
+    private readonly RocksDb _db;
     private readonly GroupCommit _commits;
     private readonly string _path;
     private readonly FailPoints _failPoints;
@@ -38,8 +38,8 @@ public sealed partial class JournalEngine
         LogDamage = WriteAheadLog.CutTornEnd(path);
         _options = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency).EnableStatistics();
         // An event belongs right after the last one of its persistence id, so the write buffer need not search for its place.
-        using var familyOptions = EngineOptions.Family(settings, cache).SetInsertHintPrefix(Keys.JournalPrefixBytes);
-        _db = EngineOptions.Open(_options, path, familyOptions, "default");
+        var familyOptions = EngineOptions.Family(settings, cache).SetInsertHintPrefix(Keys.JournalPrefixBytes);
+        _db = EngineOptions.Open(_options, path, familyOptions);
         try
         {
             LoadNumbers();
@@ -53,11 +53,11 @@ public sealed partial class JournalEngine
         _commits = new GroupCommit($"journal {Path.GetFileName(Path.GetDirectoryName(path))}", batch =>
         {
             _failPoints.Hit(FailPoints.JournalCommit);
-            _db.Write(batch, sync: true);
+            _db.Write(batch, EngineOptions.SyncedWrite);
         }, failure => _failed.TrySetResult(failure), options.Settings.JournalWriteTimeout, options.Time);
     }
 
-    internal Database Db => _db;
+    internal RocksDb Db => _db;
 
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close and reopen its
@@ -79,7 +79,7 @@ public sealed partial class JournalEngine
     public int SlowScore => _commits.SlowScore;
 
     /// <summary>The size of the table files, in bytes.</summary>
-    public long FileBytes => Use(() => _db.TableFileBytes(_db.GetColumnFamily("default")));
+    public long FileBytes => Use(() => _db.TableFileBytes(_db.GetDefaultColumnFamily()));
 
     /// <summary>Describes the torn end that was cut off the log when it was opened; null if the log was complete.</summary>
     internal LogDamage? LogDamage { get; }
@@ -93,11 +93,11 @@ public sealed partial class JournalEngine
     {
         using var batch = new WriteBatch();
         batch.Put(Keys.StoreIdentity, Google.Protobuf.MessageExtensions.ToByteArray(identity));
-        Use(() => _db.Write(batch, sync: true));
+        Use(() => _db.Write(batch, EngineOptions.SyncedWrite));
     }
 
     internal StoreIdentity? ReadIdentity() =>
-        Use(() => _db.Get(Keys.StoreIdentity, new RecordReader<StoreIdentity>(_path, Keys.StoreIdentity.ToArray(), StoreIdentity.Parser).Read));
+        Use(() => _db.Get(Keys.StoreIdentity, new RecordReader<StoreIdentity>(_path, Keys.StoreIdentity.ToArray(), StoreIdentity.Parser)));
 
     internal void Close(TimeSpan timeout)
     {
@@ -131,11 +131,11 @@ public sealed partial class JournalEngine
 
     private void LoadNumbers()
     {
-        using var iterator = _db.NewIterator(null, new ReadOptions().SetIterateBounds(Keys.PersistenceIdsStart, Keys.PersistenceIdsEnd));
-        for (iterator.SeekToFirst(); iterator.Valid; iterator.Next())
+        using var iterator = _db.NewRangeIterator(Keys.PersistenceIdsStart, Keys.PersistenceIdsEnd);
+        for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
         {
-            var number = JournalRecords.DecodeNumber(_path, iterator.Key, iterator.Value);
-            _numbers[Keys.PersistenceIdOf(iterator.Key)] = number;
+            var number = JournalRecords.DecodeNumber(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
+            _numbers[Keys.PersistenceIdOf(iterator.GetKeySpan())] = number;
             _lastNumber = Math.Max(_lastNumber, number);
         }
     }
@@ -144,6 +144,8 @@ public sealed partial class JournalEngine
     {
         const string name = "rocksdb.wal.synced COUNT : ";
         var statistics = _options.GetStatisticsString() ?? "";
+        // The engine may be closed and unreachable by now. The finalizer of the options must not free the statistics during the call.
+        GC.KeepAlive(_options);
         var start = statistics.IndexOf(name, StringComparison.Ordinal);
         if (start < 0)
             return 0;

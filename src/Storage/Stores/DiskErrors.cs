@@ -1,4 +1,4 @@
-using TiKvActors.Storage.RocksDb;
+using RocksDbSharp;
 
 namespace TiKvActors.Storage.Stores;
 

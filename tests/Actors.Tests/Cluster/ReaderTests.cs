@@ -1,12 +1,13 @@
+using System.Runtime.InteropServices;
 using Akka.Actor;
 using Google.Protobuf;
+using RocksDbSharp;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.RocksDb;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
@@ -113,7 +114,7 @@ public sealed class ReaderTests
         public override Error? CheckKeys(Region region) => null;
 
         public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
-            throw new RocksDbException("Corruption: made by a test in 000012.sst");
+            throw new RocksDbException(Marshal.StringToHGlobalAnsi("Corruption: made by a test in 000012.sst"));
 
         public override void Fail(Error error) => _failure = error;
 
