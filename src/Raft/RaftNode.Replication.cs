@@ -3,9 +3,20 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft;
 
-// Log replication on the leader and on its followers: paper 5.3, with pipelining, flow control and fast backtracking.
+// What is in the log: proposals, their replication and commit, snapshots, and changes of the membership.
 public sealed partial class RaftNode
 {
+    /// <summary>Marks a snapshot from a peer that does not lead.</summary>
+    private static readonly ByteString _passedOn = ByteString.CopyFromUtf8("PassedOn");
+
+    /// <summary>Marks the answer of a voter that does not vote because it has no data.</summary>
+    private static readonly ByteString _noData = ByteString.CopyFromUtf8("NoData");
+
+    /// <summary>This leader's own proposals that are not applied yet.</summary>
+    private readonly Queue<(ulong Index, long Bytes)> _pendingProposals = new();
+
+    private long _pendingProposalBytes;
+
     private readonly List<LogRead> _logReads = [];
 
     /// <summary>
@@ -13,6 +24,91 @@ public sealed partial class RaftNode
     /// because a message for every commit would be half of all messages.
     /// </summary>
     private ulong _announceUpTo;
+
+    private readonly List<SnapshotRequest> _snapshotRequests = [];
+
+    /// <summary>The voters without data that this peer sends a snapshot of its applied state, although it does not lead. Empty on a leader.</summary>
+    private readonly HashSet<ulong> _passingTo = [];
+
+    // ---- proposals
+
+    // A proposal is accepted at once or refused with a reason, never queued.
+
+    /// <param name="data">The command.</param>
+    /// <param name="requiredTerm">If not 0, the term in which the command was prepared. The proposal is refused in any other term.</param>
+    /// <param name="context">Travels with the entry.</param>
+    /// <param name="announceCommit">
+    /// True to tell the followers at once when the entry is committed; false to tell them with the next append or heartbeat.
+    /// </param>
+    public ProposeResult Propose(ByteString data, ulong requiredTerm = 0, ByteString? context = null, bool announceCommit = true) =>
+        Propose(new Entry { Data = data, Context = context ?? ByteString.Empty }, requiredTerm, announceCommit);
+
+    /// <summary>
+    /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint configuration. The change takes effect
+    /// when it is applied, with <see cref="ApplyConfChange"/>. Several changes, or a transition other than <c>Auto</c>, go through a joint
+    /// configuration. It is left automatically unless the transition is <c>Explicit</c>.
+    /// </summary>
+    /// <param name="context">The command that asked for it; travels with the entry.</param>
+    public ProposeResult ProposeConfChange(ConfChangeV2 change, ulong requiredTerm = 0, ByteString? context = null)
+    {
+        var refusal = CheckConfChange(change);
+        if (refusal != Refusal.None)
+            return ProposeResult.Refused(refusal);
+        return Propose(
+            new Entry
+            {
+                EntryType = EntryType.EntryConfChangeV2,
+                Data = change.ToByteString(),
+                Context = context ?? ByteString.Empty
+            }, requiredTerm);
+    }
+
+    private ProposeResult Propose(Entry entry, ulong requiredTerm, bool announceCommit = true)
+    {
+        var refusal = CheckProposal(entry, requiredTerm);
+        if (refusal != Refusal.None)
+            return ProposeResult.Refused(refusal);
+        AppendOwn(entry, announceCommit);
+        _pendingProposals.Enqueue((entry.Index, EntryCache.SizeOf(entry)));
+        _pendingProposalBytes += EntryCache.SizeOf(entry);
+        return new ProposeResult(Refusal.None, entry.Index, entry.Term);
+    }
+
+    private Refusal CheckProposal(Entry entry, ulong requiredTerm)
+    {
+        if (!IsLeader)
+            return LeaderId == 0 ? Refusal.NoLeader : Refusal.NotLeader;
+        if (requiredTerm != 0 && requiredTerm != Term)
+            return Refusal.StaleTerm;
+        if (_transferee != 0)
+            return Refusal.Transferring;
+        if (entry.Data.Length + entry.Context.Length > _config.MaxEntryBytes)
+            return Refusal.EntryTooLarge;
+        // If nothing else is pending, an entry is accepted however small the limit is.
+        var isFull = _pendingProposals.Count > 0 && _pendingProposalBytes + EntryCache.SizeOf(entry) > _config.MaxPendingBytes;
+        return isFull ? Refusal.TooMuchInFlight : Refusal.None;
+    }
+
+    private Refusal CheckConfChange(ConfChangeV2 change)
+    {
+        if (!IsLeader)
+            return Refusal.None;
+        if (_log.HasConfChange(AppliedIndex, LastIndex))
+            return Refusal.ConfChangePending;
+        if (_group.IsJoint && change.Changes.Count > 0)
+            return Refusal.ConfChangePending;
+        return _group.With(change, out _) is null ? Refusal.ConfChangeInvalid : Refusal.None;
+    }
+
+    private void ForgetProposalsUpTo(ulong index)
+    {
+        while (_pendingProposals.TryPeek(out var oldest) && oldest.Index <= index)
+            _pendingProposalBytes -= _pendingProposals.Dequeue().Bytes;
+    }
+
+    // ---- log replication
+
+    // Paper 5.3, with pipelining, flow control and fast backtracking.
 
     /// <summary>
     /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for example because they were
@@ -301,5 +397,234 @@ public sealed partial class RaftNode
         waiting.Index = Math.Max(waiting.Index, index);
         if (RoundOf(message) > RoundOf(waiting))
             waiting.Context = message.Context;
+    }
+
+    // ---- snapshots and compaction
+
+    // Paper, section 7. This class decides when a snapshot is needed and what it means for the log. The shell makes and transfers the data.
+
+    /// <summary>
+    /// Takes a snapshot that <see cref="Ready.SnapshotRequests"/> asked for: its metadata, and a small header in <c>data</c>. It comes out again as a
+    /// <c>MsgSnapshot</c> in <see cref="Ready.Messages"/>. The shell sends that message with the bulk of the data in chunks, and then calls
+    /// <see cref="ReportSnapshot"/>. A snapshot that is no longer needed is ignored.
+    /// </summary>
+    public void ProvideSnapshot(ulong to, Snapshot snapshot)
+    {
+        if (_passingTo.Contains(to))
+        {
+            PassOn(to, snapshot);
+            return;
+        }
+        if (!_progress.TryGetValue(to, out var peer) || peer.State != ReplicationState.Snapshot || peer.PendingSnapshot != 0)
+            return;
+        if (snapshot.Metadata.Index < TruncatedIndex)
+        {
+            // The log was compacted beyond this snapshot, so a newer one is needed.
+            _snapshotRequests.Add(new SnapshotRequest(to, TruncatedIndex));
+            return;
+        }
+        CheckIsApplied(to, snapshot);
+        peer.SnapshotSent(snapshot.Metadata.Index);
+        Send(new Message { MsgType = MessageType.MsgSnapshot, To = to, Snapshot = snapshot });
+    }
+
+    /// <summary>
+    /// Notes that the snapshot for <paramref name="to"/> was delivered, or could not be made or delivered. After a failure it is requested again.
+    /// </summary>
+    public void ReportSnapshot(ulong to, bool delivered)
+    {
+        _passingTo.Remove(to);
+        if (_progress.TryGetValue(to, out var peer) && peer.State == ReplicationState.Snapshot)
+            peer.SnapshotDone(delivered);
+    }
+
+    /// <summary>
+    /// Drops the log up to <paramref name="index"/>. The shell calls this before it shortens the journal, for an index whose application is synced.
+    /// An index below <see cref="TruncatedIndex"/> changes nothing.
+    /// </summary>
+    public void Compact(ulong index) => _log.Compact(index);
+
+    private void RequestSnapshot(Progress peer)
+    {
+        peer.BecomeSnapshot();
+        _snapshotRequests.Add(new SnapshotRequest(peer.Id, TruncatedIndex));
+    }
+
+    private void HandleSnapshot(Message message)
+    {
+        var metadata = message.Snapshot.Metadata;
+        if (metadata.Index > CommittedIndex && !_log.Matches(metadata.Index, metadata.Term))
+        {
+            // Ignore the snapshot if another one is being installed, or if this peer is not a member in the snapshot's configuration.
+            var group = GroupConfig.From(metadata.ConfState);
+            if (_log.PendingSnapshot is not null || !group.Members.Contains(Id))
+                return;
+            _log.Restore(message.Snapshot);
+            _group = group.Ignoring(_group.Ignored);
+            DropReadToApply();
+            Acknowledge(message, metadata.Index);
+            return;
+        }
+        // The log already holds everything up to the snapshot's index.
+        _log.CommitTo(metadata.Index);
+        Acknowledge(message, CommittedIndex);
+    }
+
+    private void CheckIsApplied(ulong to, Snapshot snapshot) => Invariant.Check(
+        snapshot.Metadata.Index <= AppliedIndex,
+        $"the snapshot for peer {to} is at {snapshot.Metadata.Index}, above the applied index {AppliedIndex} ({_config.Name})");
+
+    // ---- voters without data
+
+    // A voter without data never votes, but its group may need its vote. A split creates a new replica on every store that has the parent region. On
+    // some stores the new replica can be missing, because the parent's came by a snapshot or was removed. Then too few of the remaining voters may be
+    // left to elect a leader, which would send the data. So a voter without data tells this to a candidate that asks for its vote. A candidate that
+    // knows no leader then sends it a snapshot of its applied state. That state is committed, so it is the same whichever peer sends it.
+
+    private static bool IsFromEmptyVoter(Message message) =>
+        message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && message.Context.Equals(_noData);
+
+    private static bool IsPassedOn(Message message) => message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_passedOn);
+
+    private void SayEmpty(Message request) => Send(new Message
+    {
+        MsgType = IsPreVote(request) ? MessageType.MsgRequestPreVoteResponse : MessageType.MsgRequestVoteResponse,
+        To = request.From,
+        Reject = true,
+        Context = _noData,
+    });
+
+    private void PassOnTo(ulong voter)
+    {
+        if (LeaderId == 0 && _group.IsVoter(voter) && _log.PendingSnapshot is null && _passingTo.Add(voter))
+            _snapshotRequests.Add(new SnapshotRequest(voter, TruncatedIndex));
+    }
+
+    private void PassOn(ulong to, Snapshot snapshot)
+    {
+        if (LeaderId != 0 || snapshot.Metadata.Index < TruncatedIndex)
+        {
+            _passingTo.Remove(to);
+            return;
+        }
+        CheckIsApplied(to, snapshot);
+        Send(new Message { MsgType = MessageType.MsgSnapshot, To = to, Snapshot = snapshot, Context = _passedOn });
+    }
+
+    /// <summary>
+    /// Takes a snapshot from a peer that does not lead. It says nothing about the leader. It needs no acknowledgement, because everything in it is
+    /// committed already.
+    /// </summary>
+    private void HandlePassedOn(Message message)
+    {
+        var metadata = message.Snapshot.Metadata;
+        var group = GroupConfig.From(metadata.ConfState);
+        // A peer that has data accepts more of it only from a leader.
+        if (!_group.IsEmpty || _log.PendingSnapshot is not null || !group.Members.Contains(Id))
+            return;
+        if (metadata.Term > Term)
+            BecomeFollower(metadata.Term, 0, "another peer has a higher term", message);
+        _log.Restore(message.Snapshot);
+        _group = group;
+    }
+
+    // ---- membership changes
+
+    // A change takes effect when it is applied: one voter at a time, or any number through a joint configuration (paper, section 6; thesis
+    // 4.3).
+
+    /// <summary>
+    /// Applies the configuration change of the committed entry at <paramref name="index"/>, before <see cref="AdvanceApplied"/> passes it.
+    /// A change that the state machine refuses (epoch) is simply not applied here.
+    /// </summary>
+    /// <returns>
+    /// The new configuration, to be written with the applied index; the snapshot's configuration if a snapshot has overtaken the entry
+    /// (<see cref="TruncatedIndex"/>).
+    /// </returns>
+    public ConfState ApplyConfChange(ulong index, ConfChangeV2 change)
+    {
+        // The configuration came with a snapshot that has overtaken this entry.
+        if (index <= TruncatedIndex)
+            return ConfState;
+        Invariant.Check(
+            index > AppliedIndex && index <= _log.HandedOut,
+            $"configuration change {index} is applied out of order: applied index {AppliedIndex}, handed out up to {_log.HandedOut} "
+                + $"({_config.Name})");
+        var next = _group.With(change, out var problem);
+        Invariant.Check(
+            next is not null,
+            $"committed configuration change {index} cannot be applied: {problem} ({_config.Name}). "
+                + $"An earlier change may have been skipped or applied twice");
+        _group = next;
+        if (IsLeader)
+            ReviewMembers();
+        return ConfState;
+    }
+
+    private void ReviewMembers()
+    {
+        foreach (var gone in _progress.Keys.Except(_group.Members).ToList())
+            _progress.Remove(gone);
+        foreach (var added in _group.Members.Where(m => !_progress.ContainsKey(m)))
+            _progress[added] = NewProgress(added);
+        if (!_group.Voters.Contains(_transferee))
+            GiveUpTransfer("its target is no longer a voter");
+        if (!_group.IsVoter(Id))
+        {
+            // This leader may be the only peer that knows the change to be committed. It tells the remaining members before it steps down (thesis
+            // 4.2.2).
+            foreach (var member in _progress.Values)
+                SendAppends(member, ByteString.Empty);
+            StepDownAfterRemoval();
+            return;
+        }
+        TryCommit();
+        ConfirmRounds();
+    }
+
+    private void StepDownAfterRemoval()
+    {
+        var farewell = _outbox.Where(m => m.MsgType == MessageType.MsgAppend).ToList();
+        BecomeFollower(Term, 0, "it is no longer a voter");
+        _outbox.AddRange(farewell);
+    }
+
+    /// <summary>
+    /// Leaves a joint configuration that is to be left automatically. Any leader may find itself in one, so this is checked whenever entries were
+    /// applied.
+    /// </summary>
+    private void LeaveJointIfDue()
+    {
+        if (!IsLeader || !_group.IsJoint || !_group.AutoLeave || _log.HasConfChange(AppliedIndex, LastIndex))
+            return;
+        AppendOwn(new Entry { EntryType = EntryType.EntryConfChangeV2 });
+    }
+
+    // ---- recovery from the loss of a majority
+
+    // If a group has lost a majority of its voters for good, the remaining voters alone elect a leader and commit entries, until the leader
+    // has removed the lost members. Entries that only lost members had are lost.
+
+    /// <summary>The members that this peer ignores: voters that were lost for good, and learners. The leader has to remove them.</summary>
+    public IReadOnlyList<ulong> IgnoredMembers => _group.Ignored;
+
+    /// <summary>
+    /// Ignores members: their votes and acknowledgements are not needed, and their messages are dropped. That ends for each of them when it is removed from
+    /// the group, and when this peer restarts.
+    /// <para>
+    /// The caller guarantees that the voters among these members never run again, and that all peers that ignore any members in this configuration ignore the
+    /// same ones. Otherwise the group can have two leaders.
+    /// </para>
+    /// </summary>
+    /// <exception cref="ArgumentException">This peer is one of the members.</exception>
+    public void Ignore(IReadOnlyCollection<ulong> members)
+    {
+        if (members.Contains(Id))
+            throw new ArgumentException($"{_config.Name} cannot ignore itself", nameof(members));
+        _group = _group.Ignoring(members);
+        if (!IsLeader)
+            return;
+        TryCommit();
+        ConfirmRounds();
     }
 }

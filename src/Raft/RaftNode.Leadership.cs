@@ -1,0 +1,615 @@
+using System.Buffers.Binary;
+using Google.Protobuf;
+using TiKvActors.Protocol.Eraftpb;
+
+namespace TiKvActors.Raft;
+
+// Who leads: elections, the leader's heartbeats and transfers, the proof of leadership that reads need, and idle groups.
+//
+//                      timeout                majority says "you could"           majority votes
+//   Follower ------------------> PreCandidate ---------------------> Candidate ------------------> Leader
+//      ^  ^--------- majority says no, or a leader is heard ----------------|                         |
+//      |---------------------- a higher term, or no majority heard for an election timeout -----------|
+public sealed partial class RaftNode
+{
+    private const string JustStarted = "it was started a moment ago and may have forgotten a promise";
+    private const string HeardLeader = "it has heard from a leader recently";
+
+    /// <summary>Answers to the campaign under way.</summary>
+    private readonly Dictionary<ulong, bool> _votes = [];
+
+    /// <summary>
+    /// Ticks since the leader was heard, a vote was granted or a campaign began; on the leader, since the last quorum check.
+    /// </summary>
+    private int _electionElapsed;
+
+    private int _electionTimeout;
+
+    /// <summary>
+    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers only the vote requests of a
+    /// leader transfer.
+    /// </summary>
+    private TimeSpan _promisedUntil = TimeSpan.MinValue;
+
+    /// <summary>The progress of each member of the group, including this peer; empty unless this peer leads.</summary>
+    private readonly SortedList<ulong, Progress> _progress = [];
+
+    private int _heartbeatElapsed;
+
+    /// <summary>
+    /// Index of the first entry of this leader's term. Only when that entry is committed does the leader know what is committed (paper 5.4.2, 8).
+    /// </summary>
+    private ulong _termStartIndex;
+
+    /// <summary>The target of the leader transfer under way; 0 if there is none.</summary>
+    private ulong _transferee;
+
+    /// <summary>Reads that have come since the last round was sent.</summary>
+    private readonly List<ulong> _newReads = [];
+
+    /// <summary>Reads whose round is under way.</summary>
+    private readonly Queue<(ulong Round, ReadState State)> _roundReads = new();
+
+    private readonly List<ReadState> _readStates = [];
+    private readonly List<ulong> _droppedReads = [];
+
+    private ulong _round;
+
+    /// <summary>The send times of the rounds that no majority has answered yet.</summary>
+    private readonly Queue<(ulong Round, TimeSpan SentAt)> _roundsSent = new();
+
+    /// <summary>The send time of the latest round that a majority has answered.</summary>
+    private TimeSpan? _leaseFrom;
+
+    /// <summary>
+    /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader at any moment, even if the
+    /// transfer was given up.
+    /// </summary>
+    private bool _leaseRevoked;
+
+    // ---- elections
+
+    // Paper 5.2 and 5.4.1, with pre-vote (thesis 9.6) and the refusal of disruptive candidates (thesis 4.2.3).
+
+    /// <summary>
+    /// Campaigns now instead of at the next timeout, pre-vote included, unless that would break a promise (lease, silence after recovery),
+    /// this peer is no voter, leads already, or has committed configuration changes still to apply.
+    /// </summary>
+    /// <returns>False if it may not campaign now.</returns>
+    public bool Campaign(TimeSpan now) => Campaign(now, reportsRefusal: true);
+
+    private bool Campaign(TimeSpan now, bool reportsRefusal)
+    {
+        if (IsLeader)
+            return false;
+        var reason = ReasonNotToCampaign(now) ?? (now < _promisedUntil ? HeardLeader : null);
+        if (reason is null)
+            StartCampaign(preVote: _config.PreVote, forTransfer: false);
+        else if (reportsRefusal)
+            Report(RaftEventKind.CampaignRefused, reason);
+        return reason is null;
+    }
+
+    private void TickElection(TimeSpan now)
+    {
+        _electionElapsed++;
+        if (_electionElapsed < _electionTimeout)
+            return;
+        // A peer that may not campaign tries again at each tick, but reports that only once in an election timeout.
+        if (!Campaign(now, reportsRefusal: _electionElapsed % _electionTimeout == 0))
+            return;
+        ResetElectionTimer();
+    }
+
+    /// <summary>Draws a new timeout each time, which keeps split votes rare (paper 5.2).</summary>
+    private void ResetElectionTimer()
+    {
+        _electionElapsed = 0;
+        _electionTimeout = _random.Next(_config.ElectionTimeoutTicks, 2 * _config.ElectionTimeoutTicks);
+    }
+
+    /// <summary>Returns why this peer may not campaign, even if the leader asks it to; null if it may.</summary>
+    private string? ReasonNotToCampaign(TimeSpan now)
+    {
+        if (!_group.IsVoter(Id))
+            return "it is not a voter";
+        if (_log.PendingSnapshot is not null)
+            return "it is still installing a snapshot";
+        // With a committed change unapplied this peer would count its votes in an outdated configuration.
+        if (_log.HasConfChange(AppliedIndex, CommittedIndex))
+            return "it has not applied a committed configuration change yet";
+        // Even the only voter has to wait. If the other voters were removed a moment ago, the previous leader may not know it yet, and still have a lease.
+        return now >= _silentUntil ? null : JustStarted;
+    }
+
+    private void StartCampaign(bool preVote, bool forTransfer)
+    {
+        if (preVote)
+            BecomePreCandidate();
+        else
+            BecomeCandidate();
+        _votes[Id] = true;
+        if (CountVotes())
+            return;
+        foreach (var voter in _group.Voters.Union(_group.Outgoing).Where(v => v != Id).Order())
+        {
+            Send(new Message
+            {
+                MsgType = preVote ? MessageType.MsgRequestPreVote : MessageType.MsgRequestVote,
+                To = voter,
+                Term = preVote ? Term + 1 : Term,
+                Index = LastIndex,
+                LogTerm = _log.LastTerm,
+                Priority = _config.Priority,
+                Context = forTransfer ? _campaignTransfer : ByteString.Empty,
+            });
+        }
+    }
+
+    /// <summary>Counts the votes, and takes the next role if the campaign is decided.</summary>
+    private bool CountVotes()
+    {
+        var outcome = _group.Count(id => _votes.TryGetValue(id, out var granted) ? granted : null);
+        if (outcome == VoteOutcome.Won && Role == RaftRole.PreCandidate)
+            StartCampaign(preVote: false, forTransfer: false);
+        else if (outcome == VoteOutcome.Won)
+            BecomeLeader();
+        else if (outcome == VoteOutcome.Lost)
+            BecomeFollower(Term, 0, "a majority refused its vote");
+        return outcome != VoteOutcome.Pending;
+    }
+
+    /// <summary>
+    /// Returns why the vote request must be ignored, so that it does not raise this peer's term either: this peer has no configuration, was
+    /// started a moment ago, or has a leader (thesis 4.2.3). Only the vote request of a leader transfer is considered while there is a leader.
+    /// Returns null if the request is to be considered.
+    /// </summary>
+    private string? ReasonToIgnore(Message request, TimeSpan now)
+    {
+        if (_group.IsEmpty)
+            return "it has no data yet";
+        if (now < _silentUntil)
+            return JustStarted;
+        if (IsForTransfer(request))
+            return null;
+        if (IsLeader)
+            return "it leads the group";
+        return now < _promisedUntil ? HeardLeader : null;
+    }
+
+    private void HandleVoteRequest(Message request)
+    {
+        var reason = ReasonToRefuse(request);
+        if (reason is not null)
+            Report(RaftEventKind.VoteRefused, reason, request);
+        Send(VoteResponse(request, granted: reason is null));
+        if (reason is not null || IsPreVote(request))
+            return;
+        _vote = request.From;
+        _electionElapsed = 0;
+    }
+
+    /// <summary>Returns why this peer does not vote for the candidate; null if it does.</summary>
+    private string? ReasonToRefuse(Message request)
+    {
+        var isFree = _vote == request.From || (_vote == 0 && LeaderId == 0) || (IsPreVote(request) && request.Term > Term);
+        if (!isFree)
+            return _vote == 0 ? "the term has a leader already" : "it has voted for another peer in this term";
+        if (!_log.IsUpToDate(request.Index, request.LogTerm))
+            return "the candidate's log is behind";
+        return IsPreferred(request) ? null : "the candidate has a lower priority";
+    }
+
+    private Message VoteResponse(Message request, bool granted) => new()
+    {
+        MsgType = IsPreVote(request) ? MessageType.MsgRequestPreVoteResponse : MessageType.MsgRequestVoteResponse,
+        To = request.From,
+        Term = IsPreVote(request) && granted ? request.Term : Term,
+        Reject = !granted,
+        Commit = PublicCommit,
+        LogTerm = _log.TermAt(PublicCommit)!.Value,
+    };
+
+    private static bool IsPreVote(Message request) => request.MsgType == MessageType.MsgRequestPreVote;
+
+    private static bool IsForTransfer(Message request) => request.Context.Equals(_campaignTransfer);
+
+    private bool IsPreferred(Message request) =>
+        IsForTransfer(request) || request.Index > LastIndex || request.Priority >= _config.Priority;
+
+    /// <summary>
+    /// Takes over the voter's commit index: what one peer knows to be committed is committed for all. Without this a candidate may need the votes of
+    /// peers that have applied their own removal. Their logs are longer than the candidate's, so they refuse it, and they no longer campaign
+    /// themselves.
+    /// </summary>
+    private void LearnCommit(Message response)
+    {
+        if (IsLeader || !_log.Matches(response.Commit, response.LogTerm))
+            return;
+        _log.CommitTo(response.Commit);
+        // This peer counts its votes in a configuration that is outdated.
+        if (Role != RaftRole.Follower && _log.HasConfChange(AppliedIndex, CommittedIndex))
+            BecomeFollower(Term, 0, "it has learned of a committed configuration change that it has not applied yet", response);
+    }
+
+    private void HandleVoteResponse(Message response)
+    {
+        LearnCommit(response);
+        if (Role != (response.MsgType == MessageType.MsgRequestVoteResponse ? RaftRole.Candidate : RaftRole.PreCandidate))
+            return;
+        // A pre-vote granted for an earlier attempt is about another term.
+        if (Role == RaftRole.PreCandidate && !response.Reject && response.Term != Term + 1)
+            return;
+        _votes.TryAdd(response.From, !response.Reject);
+        CountVotes();
+    }
+
+    private void HandleTimeoutNow(TimeSpan now)
+    {
+        // The old leader has given up its lease, so the promise to it does not count; the silence after a recovery does.
+        if (ReasonNotToCampaign(now) is { } reason)
+            Report(RaftEventKind.CampaignRefused, reason);
+        else
+            StartCampaign(preVote: false, forTransfer: true);
+    }
+
+    /// <param name="reason">Why a leader or candidate steps down.</param>
+    /// <param name="message">The message that made it step down, if there is one.</param>
+    private void BecomeFollower(ulong term, ulong leader, string reason, Message? message = null)
+    {
+        if (Role != RaftRole.Follower)
+            Report(RaftEventKind.SteppedDown, reason, message);
+        if (IsLeader)
+            DropLeadership();
+        EnterTerm(term);
+        Role = RaftRole.Follower;
+        LeaderId = leader;
+        ResetElectionTimer();
+    }
+
+    private void BecomePreCandidate()
+    {
+        _votes.Clear();
+        Role = RaftRole.PreCandidate;
+        LeaderId = 0;
+    }
+
+    private void BecomeCandidate()
+    {
+        Invariant.Check(!IsLeader, $"a leader cannot campaign (term {Term}, {_config.Name})");
+        _votes.Clear();
+        EnterTerm(Term + 1);
+        _vote = Id;
+        Role = RaftRole.Candidate;
+        LeaderId = 0;
+        ResetElectionTimer();
+    }
+
+    private void EnterTerm(ulong term)
+    {
+        Invariant.Check(term >= Term, $"the term cannot decrease from {Term} to {term} ({_config.Name})");
+        if (term == Term)
+            return;
+        (Term, _vote) = (term, 0);
+        // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as well, because they might come
+        // to wait for a later write.
+        _outbox.RemoveAll(m => DependsOnWrite(m) || m is { MsgType: MessageType.MsgAppendResponse, Reject: false });
+    }
+
+    // ---- the leader: taking office, heartbeats, quorum checks and transfers
+
+    private bool HasCommittedInTerm => CommittedIndex >= _termStartIndex;
+
+    /// <summary>True if this peer leads and has applied everything that earlier leaders have committed.</summary>
+    public bool HasAppliedInTerm => IsLeader && AppliedIndex >= _termStartIndex;
+
+    /// <summary>True while a leader transfer is under way. Until it has succeeded or is given up, this leader refuses proposals.</summary>
+    public bool IsTransferring => IsLeader && _transferee != 0;
+
+    /// <summary>
+    /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The transfer is given up after one
+    /// election timeout. Until it has succeeded or is given up, proposals are refused. Once the target was told to campaign, this leader has no lease for
+    /// the rest of its term. So if that transfer is given up, the leader campaigns for a new term.
+    /// </summary>
+    public Refusal TransferLeader(ulong to)
+    {
+        if (!IsLeader)
+            return LeaderId == 0 ? Refusal.NoLeader : Refusal.NotLeader;
+        if (to == Id || !_group.Voters.Contains(to) || IsAbsent(to))
+            return Refusal.InvalidTarget;
+        if (_transferee == to)
+            return Refusal.None;
+        if (_transferee != 0)
+            return Refusal.Transferring;
+        _transferee = to;
+        _electionElapsed = 0;
+        TryHandOver(_progress[to]);
+        return Refusal.None;
+    }
+
+    private void TickLeader(TimeSpan now)
+    {
+        if (++_electionElapsed >= _config.ElectionTimeoutTicks)
+        {
+            _electionElapsed = 0;
+            GiveUpTransfer("it took longer than an election timeout");
+            if (!IsMajorityActive())
+            {
+                BecomeFollower(Term, 0, "it has not heard from a majority for an election timeout");
+                return;
+            }
+            if (_leaseRevoked && ReasonNotToCampaign(now) is null)
+            {
+                BecomeFollower(Term, 0, "it needs a new term to get its lease back after a failed transfer");
+                StartCampaign(preVote: false, forTransfer: true);
+                return;
+            }
+        }
+        if (++_heartbeatElapsed < HeartbeatInterval)
+            return;
+        _heartbeatElapsed = 0;
+        StartRound(now);
+    }
+
+    /// <summary>
+    /// The current number of ticks between two heartbeats. If the followers have the whole log, heartbeats only have to prevent elections, renew the lease, and
+    /// tell the followers what is committed.
+    /// </summary>
+    private int HeartbeatInterval =>
+        _leaseFrom is not null && _roundReads.Count == 0 && All(peer => HasWholeLog(peer) || IsAbsent(peer))
+            ? _config.QuietHeartbeatTicks
+            : _config.HeartbeatTicks;
+
+    /// <summary>
+    /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its clients look elsewhere (thesis 6.2).
+    /// </summary>
+    private bool IsMajorityActive()
+    {
+        var outcome = _group.Count(id => id == Id || _progress[id].RecentlyActive);
+        foreach (var peer in _progress.Values)
+            peer.SilentChecks++;
+        return outcome == VoteOutcome.Won;
+    }
+
+    private void BecomeLeader()
+    {
+        Role = RaftRole.Leader;
+        LeaderId = Id;
+        _electionElapsed = _heartbeatElapsed = 0;
+        _transferee = 0;
+        _passingTo.Clear();
+        _snapshotRequests.Clear();
+        ResetLease();
+        foreach (var member in _group.Members)
+            _progress[member] = NewProgress(member);
+        _termStartIndex = LastIndex + 1;
+        // Once this empty entry is committed, the leader knows what earlier terms have committed (paper 8).
+        AppendOwn(new Entry());
+    }
+
+    private void DropLeadership()
+    {
+        _progress.Clear();
+        _transferee = 0;
+        _pendingProposals.Clear();
+        _pendingProposalBytes = 0;
+        DropReads();
+        ResetLease();
+        // Drop heartbeats and appends: they would renew the followers' promises to a leader that has stepped down.
+        _outbox.RemoveAll(IsFromLeader);
+        _logReads.RemoveAll(r => r.For != Id);
+        _snapshotRequests.Clear();
+    }
+
+    private void GiveUpTransfer(string reason)
+    {
+        if (_transferee == 0)
+            return;
+        Report(RaftEventKind.TransferGivenUp, reason, peerId: _transferee);
+        _transferee = 0;
+    }
+
+    private Progress NewProgress(ulong id) =>
+        new(id, LastIndex + 1, new Inflights(_config.MaxInflightMessages, _config.MaxInflightBytes));
+
+    private void TryHandOver(Progress peer)
+    {
+        if (peer.Id != _transferee || peer.Match != LastIndex)
+            return;
+        RevokeLease();
+        Send(new Message { MsgType = MessageType.MsgTimeoutNow, To = peer.Id });
+    }
+
+    // ---- read index and lease
+
+    // Linearizable reads without log entries (thesis 6.4): a numbered round of heartbeats or appends that a majority answers proves that
+    // this peer led when the round was sent. The proof serves the reads that waited for it, and for a while (the lease, thesis 6.4.1) those
+    // that come later.
+
+    /// <summary>True while the leader may answer reads at <paramref name="now"/> without a round of heartbeats.</summary>
+    public bool HasLease(TimeSpan now) =>
+        IsLeader && HasCommittedInTerm && !_leaseRevoked && _leaseFrom is { } from && now < from + _config.LeaseDuration;
+
+    /// <summary>
+    /// Asks for an index at which a read is linearizable. The answer is in <see cref="Ready.ReadStates"/> or
+    /// <see cref="Ready.DroppedReads"/>.
+    /// </summary>
+    /// <param name="requestId">An id that the caller chooses, unique among the reads that wait.</param>
+    public Refusal ReadIndex(ulong requestId, ReadMode mode, TimeSpan now)
+    {
+        if (!IsLeader)
+            return LeaderId == 0 ? Refusal.NoLeader : Refusal.NotLeader;
+        if (_newReads.Count + _roundReads.Count >= _config.MaxPendingReads)
+            return Refusal.TooMuchInFlight;
+        if (mode == ReadMode.Lease && HasLease(now))
+            _readStates.Add(new ReadState(requestId, CommittedIndex));
+        else
+            _newReads.Add(requestId);
+        return Refusal.None;
+    }
+
+    /// <summary>
+    /// Returns the commit index that a follower may be told now, so that its reads need not wait for the next heartbeat. The index covers only
+    /// entries that the follower is known to have; a later message tells it about the others. 0 if this peer does not lead.
+    /// </summary>
+    public ulong CommitFor(ulong follower)
+    {
+        if (!_progress.TryGetValue(follower, out var peer))
+            return 0;
+        if (peer.Match < CommittedIndex)
+            _announceUpTo = Math.Max(_announceUpTo, CommittedIndex);
+        return Math.Min(PublicCommit, peer.Match);
+    }
+
+    /// <summary>
+    /// Starts one round for all reads that have come since the last round. Until an entry of this term is committed, the reads wait, because this
+    /// leader does not know the commit index yet.
+    /// </summary>
+    private void StartReadRound(TimeSpan now)
+    {
+        if (_newReads.Count == 0 || !HasCommittedInTerm)
+            return;
+        foreach (var read in _newReads)
+            _roundReads.Enqueue((_round + 1, new ReadState(read, CommittedIndex)));
+        _newReads.Clear();
+        StartRound(now);
+    }
+
+    /// <summary>Starts a round whose messages are sent at once.</summary>
+    /// <returns>The context of these messages, which the answers repeat.</returns>
+    private ByteString NewRound(TimeSpan now)
+    {
+        _roundsSent.Enqueue((++_round, now));
+        var context = new byte[8];
+        BinaryPrimitives.WriteUInt64LittleEndian(context, _round);
+        return UnsafeByteOperations.UnsafeWrap(context);
+    }
+
+    private void StartRound(TimeSpan now)
+    {
+        var context = NewRound(now);
+        foreach (var peer in _progress.Values.Where(p => p.Id != Id))
+        {
+            // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
+            var commit = Math.Min(peer.Match, PublicCommit);
+            Send(new Message
+            {
+                MsgType = MessageType.MsgHeartbeat,
+                To = peer.Id,
+                Commit = commit,
+                Context = context,
+            });
+            peer.ToldCommit = Math.Max(peer.ToldCommit, commit);
+        }
+        ConfirmRounds();
+    }
+
+    private static ulong RoundOf(Message message) =>
+        message.Context.Length == 8 ? BinaryPrimitives.ReadUInt64LittleEndian(message.Context.Span) : 0;
+
+    private void NoteRound(Progress peer, Message answer)
+    {
+        var round = RoundOf(answer);
+        if (round <= peer.AckedRound)
+            return;
+        peer.AckedRound = round;
+        ConfirmRounds();
+    }
+
+    private void ConfirmRounds()
+    {
+        var confirmed = _group.Reached(id => id == Id ? _round : _progress[id].AckedRound);
+        while (_roundsSent.TryPeek(out var sent) && sent.Round <= confirmed)
+        {
+            _leaseFrom = sent.SentAt;
+            _roundsSent.Dequeue();
+        }
+        while (_roundReads.TryPeek(out var read) && read.Round <= confirmed)
+            _readStates.Add(_roundReads.Dequeue().State);
+    }
+
+    private void RevokeLease() => _leaseRevoked = true;
+
+    private void ResetLease()
+    {
+        _leaseFrom = null;
+        _leaseRevoked = false;
+        _round = 0;
+        _roundsSent.Clear();
+    }
+
+    private void DropReads()
+    {
+        _droppedReads.AddRange(_newReads);
+        _droppedReads.AddRange(_roundReads.Select(r => r.State.RequestId));
+        _newReads.Clear();
+        _roundReads.Clear();
+    }
+
+    // ---- idle groups
+
+    // An idle group needs no ticks. Leases and promises run by the clock, so a pause of the ticks makes none of them longer.
+
+    /// <summary>True if everything in the log is durable here, committed and applied, and no write or snapshot is pending.</summary>
+    public bool IsSettled =>
+        LastIndex == AppliedIndex && LastIndex == DurableIndex && _writing is null && !NeedsWrite && _log.PendingSnapshot is null;
+
+    /// <summary>
+    /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read waits, and no configuration change or
+    /// leader transfer is under way.
+    /// </summary>
+    public bool IsQuiet =>
+        IsLeader && IsSettled && HasCommittedInTerm && _transferee == 0 && !_group.IsJoint
+        && _newReads.Count == 0 && _roundReads.Count == 0 && _readStates.Count == 0
+        && All(peer => (HasWholeLog(peer) && peer.ToldCommit == LastIndex) || IsAbsent(peer));
+
+    /// <summary>Returns whether <paramref name="predicate"/> holds for all other members.</summary>
+    private bool All(Predicate<Progress> predicate)
+    {
+        for (var i = 0; i < _progress.Count; i++)
+        {
+            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id && !predicate(peer))
+                return false;
+        }
+        return true;
+    }
+
+    private bool HasWholeLog(Progress peer) => peer.State == ReplicationState.Replicate && peer.Match == LastIndex && peer.SilentChecks < 2;
+
+    /// <summary>
+    /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner never counts as absent: a new one
+    /// is created by the leader's messages.
+    /// </summary>
+    public bool IsAbsent(ulong id) => _progress.TryGetValue(id, out var peer) && IsAbsent(peer);
+
+    private bool IsAbsent(Progress peer) => peer.SilentChecks > 2 && _group.IsVoter(peer.Id);
+
+    /// <summary>The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.</summary>
+    public int IdleTicks => Math.Max(0, -1 + (IsLeader
+        ? Math.Min(_config.ElectionTimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
+        : _electionTimeout - _electionElapsed));
+
+    /// <summary>
+    /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole election timeout to hear from a
+    /// majority before it would step down.
+    /// </summary>
+    public void ResumeTicks(TimeSpan now)
+    {
+        if (!IsLeader)
+            return;
+        _electionElapsed = _heartbeatElapsed = 0;
+        StartRound(now);
+    }
+
+    /// <summary>
+    /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws a new timeout, of which that
+    /// time counts as elapsed, and campaigns after the rest.
+    /// </summary>
+    public void MissLeader()
+    {
+        if (IsLeader)
+            return;
+        ResetElectionTimer();
+        _electionElapsed = _config.ElectionTimeoutTicks;
+    }
+}
