@@ -605,7 +605,7 @@ public sealed partial class RaftNode
     /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws a new timeout, of which that
     /// time counts as elapsed, and campaigns after the rest.
     /// </summary>
-    public void MissLeader()
+    public void NoteLeaderSilence()
     {
         if (IsLeader)
             return;

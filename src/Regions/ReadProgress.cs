@@ -40,10 +40,10 @@ internal sealed class ReadProgress(MetaPeer self)
     }
 
     /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>
-    public void Ask() => Table?.Ask();
+    public void NoteDemand() => Table?.NoteDemand();
 
     /// <summary>Stores the peer's current view of the region. The peer calls this before any message leaves that depends on it.</summary>
-    public void Tell(Region region, ulong term, ulong leaderId, ulong appliedIndex)
+    public void Publish(Region region, ulong term, ulong leaderId, ulong appliedIndex)
     {
         lock (_gate)
         {
@@ -117,7 +117,7 @@ internal sealed class ReadProgress(MetaPeer self)
 internal sealed class ReadProgressTable
 {
     private readonly ConcurrentDictionary<ulong, ReadProgress> _byRegion = new();
-    private bool _isAsked;
+    private bool _hasDemand;
 
     /// <summary>The progress by region id, in ascending order.</summary>
     public IEnumerable<KeyValuePair<ulong, ReadProgress>> All => _byRegion.ToArray().OrderBy(p => p.Key);
@@ -126,10 +126,10 @@ internal sealed class ReadProgressTable
     public IEnumerable<ulong> LeaderStores => _byRegion.Select(p => p.Value.LeaderStoreId).Distinct().Order();
 
     /// <summary>Notes that a client wants to read at a safe timestamp.</summary>
-    public void Ask() => Volatile.Write(ref _isAsked, true);
+    public void NoteDemand() => Volatile.Write(ref _hasDemand, true);
 
-    /// <summary>Returns whether <see cref="Ask"/> was called since the last call of this method.</summary>
-    public bool TakeAsked() => Interlocked.Exchange(ref _isAsked, false);
+    /// <summary>Returns whether <see cref="NoteDemand"/> was called since the last call of this method.</summary>
+    public bool TakeDemand() => Interlocked.Exchange(ref _hasDemand, false);
 
     public void Add(ulong regionId, ReadProgress progress)
     {
@@ -159,7 +159,7 @@ internal sealed class ReadProgressTable
         {
             if (!progress.Overlaps(startKey, endKey))
                 continue;
-            progress.Ask();
+            progress.NoteDemand();
             if (progress.SafeTs is var safeTs and not 0)
                 lowest = Math.Min(lowest, safeTs);
         }

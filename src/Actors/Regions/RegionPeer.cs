@@ -87,7 +87,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     {
         _services.Router.Remove(_start.RegionId, Self);
         if (_shell.Peer is { } peer)
-            _services.Progress.Remove(_start.RegionId, peer.Progress);
+            _services.Progress.Remove(_start.RegionId, peer.Reads.Progress);
         _shell.Stopped();
         base.PostStop();
     }

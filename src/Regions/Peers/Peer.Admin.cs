@@ -1,31 +1,32 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
+using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Proposes splits, membership changes and log compactions, and transfers the leadership.</summary>
+// What PD and the store ask of a region: splits, membership changes, leadership transfers, and the recovery of a lost majority.
 internal sealed partial class Peer
 {
-    private ulong _proposedCompactIndex;
-    private int _ticksSinceIdleCompaction;
-
     /// <summary>The number of splits that wait for ids from PD.</summary>
     private int _splitsWithoutIds;
 
     /// <summary>The number of splits, and of merges into another region, that are proposed and not applied yet.</summary>
     private int _rangeChangesInLog;
 
-    // The truncation that is being carried out, and the newest one that was asked for meanwhile.
-    private (ulong Index, ulong Term)? _truncating;
-    private (ulong Index, ulong Term)? _wantedTruncation;
+    /// <summary>Whether the store is about to shut down, so that this peer gives up its leadership.</summary>
+    private bool _handsOver;
 
-    // The number of the sync that the truncation waits for.
-    private long _syncNumber;
+    /// <summary>The version that the region must have before the lost peers are removed.</summary>
+    private ulong _minVersion;
+
+    private IReadOnlyCollection<ulong> _lostStores = [];
+
+    // ---- splits
 
     /// <summary>Proposes a split with the ids that PD has assigned. Called in answer to <see cref="PeerOutput.SplitIdsWanted"/>.</summary>
     /// <param name="ids">Null if PD did not give any, for the reason <paramref name="refusal"/>.</param>
@@ -70,16 +71,21 @@ internal sealed partial class Peer
             return;
         }
 
-        // Propose the accepted writes before the split, because they carry the old epoch.
+        ProposeRangeChange(request, new AdminRequest { CmdType = AdminCmdType.BatchSplit, Splits = splits });
+    }
+
+    /// <summary>Proposes a command that gives keys to other regions: a split, or the first step of a merge.</summary>
+    private void ProposeRangeChange(RegionRequest request, AdminRequest command)
+    {
+        // The accepted writes carry the old epoch, so they go first.
         ProposeOpenBatch();
+        // The other regions take over only the rows. So the locks that are only in memory have to be replicated.
         Scheduler.ProposeMemoryLocks();
         _rangeChangesInLog++;
-        var command = new RaftCmdRequest
-        {
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.BatchSplit, Splits = splits }
-        };
-        Propose([request], command);
+        Propose([request], new RaftCmdRequest { AdminRequest = command });
     }
+
+    // ---- membership changes
 
     private void ProposeChangePeers(ChangePeersRequest? request, ChangePeerV2Request changes)
     {
@@ -115,7 +121,9 @@ internal sealed partial class Peer
         ProposeChangePeers(null, new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) });
     }
 
-    private void TransferLeader(TransferLeaderRequest request, TimeSpan now)
+    // ---- leadership transfers
+
+    private void TransferLeader(TransferLeaderRequest request)
     {
         Scheduler.ProposeMemoryLocks();
         var refusal = _raft.TransferLeader(request.To.Id);
@@ -123,104 +131,83 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are enough of them to be worth a
-    /// command. Beyond a limit, entries that followers still need are compacted too, until half of the limit is left. The limit is higher for a
-    /// follower that is catching up.
+    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the voter with the longest log among those that have
+    /// responded lately and need no snapshot. A transfer that fails is tried again with each tick, until <see cref="HasHandedOver"/> or until the
+    /// store stops waiting.
     /// </summary>
-    /// <param name="isIdle">True to compact a small log as well.</param>
-    private void ProposeCompaction(bool isIdle)
+    public void HandOver(TimeSpan now)
     {
-        // A replica that needs a snapshot could not get one.
-        if (_merge is not null)
-            return;
-        var bytes = _segments.TotalBytes;
-        if (isIdle)
-            _ticksSinceIdleCompaction = 0;
-        if (bytes < _config.LogCompactionThresholdBytes && !isIdle)
-            return;
-
-        var target = AppliedIndex;
-        foreach (var follower in _raft.Followers)
-        {
-            // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has not pulled data for a while.
-            var isCatchingUp = follower.State == ReplicationState.Snapshot || follower.SilentChecks < 2;
-            var limit = isCatchingUp ? Math.Max(_config.LogLimitBytes, _config.CatchUpLogLimitBytes) : _config.LogLimitBytes;
-            // The follower may be unable to install its snapshot, because that would skip a merge.
-            var has = MustKeepLog ? follower.MatchIndex : Math.Max(follower.MatchIndex, follower.PendingSnapshotIndex);
-            target = Math.Min(target, bytes > limit && !MustKeepLog ? Math.Max(has, _segments.IndexKeeping(limit / 2)) : has);
-        }
-
-        var gain = target > _raft.TruncatedIndex ? target - _raft.TruncatedIndex : 0;
-        if (gain <= (bytes < _config.LogCompactionThresholdBytes ? _config.IdleLogEntries : 0) || target <= _proposedCompactIndex)
-            return;
-        if (_raft.TermAt(target) is not { } term)
-            return;
-
-        var compact = new CompactLogRequest { CompactIndex = target, CompactTerm = term };
-        var command = new RaftCmdRequest
-        {
-            Header = Header(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.CompactLog, CompactLog = compact }
-        };
-        var result = _raft.Propose(RaftCommandCodec.Encode(command));
-        if (result.Accepted)
-            _proposedCompactIndex = target;
+        if (IsLeader)
+            Hibernation.NoteActivity(now);
+        _handsOver = true;
+        ContinueHandOver();
     }
 
     /// <summary>
-    /// Truncates this replica's log after a compaction: syncs the data engine up to what is applied, drops the entries, saves a journal snapshot
-    /// under the number before the first event kept, and deletes the events up to that number. See "A store's two engines" in docs/internals/architecture.md.
+    /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and everything that it had proposed
+    /// is answered. A peer that knows no leader may still be elected.
     /// </summary>
-    private void WantTruncation(ulong index, ulong term)
-    {
-        _wantedTruncation = (index, term);
-        if (_truncating is null)
-            BeginTruncation();
-    }
+    public bool HasHandedOver => !_handsOver || State == PeerState.Tombstone || !HasSuccessor
+        || (!IsLeader && (IsAsleep || Leader is not null) && _proposals.Count == 0);
 
-    private void BeginTruncation()
-    {
-        _truncating = _wantedTruncation;
-        _wantedTruncation = null;
-        if (_truncating is not null)
-            Out.SyncData = ++_syncNumber;
-    }
+    private bool HasSuccessor => Region.Peers.Any(p => p.Id != Self.Id && p.Role != PeerRole.Learner);
 
-    /// <summary>Notes that everything that was applied when <see cref="PeerOutput.SyncData"/> was taken out is synced.</summary>
-    /// <param name="number">The number from the output. An earlier sync does not cover what was applied since.</param>
-    public void DataSynced(long number)
+    private void ContinueHandOver()
     {
-        if (number != _syncNumber || _truncating is not { } target)
+        if (!_handsOver || !IsLeader)
             return;
-        if (target.Index <= _raft.TruncatedIndex || State != Protocol.RaftServerpb.PeerState.Normal)
+        ProposeOpenBatch();
+        Scheduler.ProposeMemoryLocks();
+        var candidates = _raft.Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate });
+        foreach (var candidate in candidates.OrderByDescending(f => f.MatchIndex))
         {
-            _truncating = null;
-            BeginTruncation();
-            return;
+            if (_raft.TransferLeader(candidate.Id) != Refusal.InvalidTarget)
+                return;
         }
+    }
 
-        var sequenceNr = _segments.DeletableTo(target.Index, _durableSequenceNr);
-        _raft.Compact(target.Index);
-        _segments.TruncateTo(target.Index);
-        var snapshot = new RaftTruncated { HardState = _durableHardState, Index = target.Index, Term = target.Term };
-        Out.Truncate = new TruncateTask(snapshot, sequenceNr);
+    // ---- recovery from the loss of a majority
+
+    // If a region has lost the majority of its voters for good, PD tells the remaining peers to ignore the lost ones. They elect a leader,
+    // which removes the learners and the lost peers one by one; PD then adds new ones as usual. Nothing of this is stored: after a restart
+    // PD has to tell the peer again.
+
+    /// <summary>
+    /// Lets the region go on without the peers on lost stores. Does nothing if the other peers are a majority, or if the epoch is not the region's.
+    /// </summary>
+    /// <param name="minVersion">The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.</param>
+    public void IgnoreStores(RegionEpoch epoch, IReadOnlyCollection<ulong> storeIds, ulong minVersion, TimeSpan now)
+    {
+        // Learners don't help to elect the leader. It removes them.
+        if (State != PeerState.Normal || Self.Role == PeerRole.Learner || !epoch.Equals(Region.RegionEpoch) || storeIds.Contains(_config.StoreId)
+            || RegionState.IsMajority(Region, p => !storeIds.Contains(p.StoreId)))
+            return;
+        Hibernation.Wake(now, wakeLeader: false);
+        (_lostStores, _minVersion) = (storeIds, minVersion);
+        // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next leader's log.
+        _raft.Ignore([.. Region.Peers.Where(p => storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner).Select(p => p.Id)]);
     }
 
     /// <summary>
-    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Answers that are still on their way are
-    /// ignored.
+    /// Destroys the peer if it still has this epoch. PD has found that other regions have its keys, or will get them. The peers that would have told this one
+    /// are lost.
     /// </summary>
-    private void ForgetTruncations()
+    public void GiveUp(RegionEpoch epoch)
     {
-        _truncating = null;
-        _wantedTruncation = null;
-        _syncNumber++;
+        if (State == PeerState.Normal && !IsLeader && epoch.Equals(Region.RegionEpoch))
+            BecomeTombstone();
     }
 
-    /// <summary>Notes that the journal has carried out <see cref="PeerOutput.Truncate"/>.</summary>
-    public void Truncated()
+    /// <summary>Takes the leader's next step: raises the region's version, or removes an ignored peer.</summary>
+    private void Recover()
     {
-        _truncating = null;
-        BeginTruncation();
+        // A region that is about to merge keeps its peers and its version. The merge will be rolled back.
+        if (_raft.IgnoredMembers.Count == 0 || Merge.IsPrepared || Merge.IsStepPending)
+            return;
+        if (Region.RegionEpoch.Version < _minVersion)
+            Merge.ProposeNextVersion();
+        // Learners go first. If this leader restarts when the lost voters are gone, it ignores no peer any more.
+        else if (Region.Peers.Where(p => _raft.IgnoredMembers.Contains(p.Id)).MaxBy(p => p.Role == PeerRole.Learner) is { } gone)
+            ProposeChangePeers(null, new ChangePeerV2Request { Changes = { new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone } } });
     }
 }

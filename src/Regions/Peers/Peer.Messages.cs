@@ -4,7 +4,7 @@ using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Exchanges Raft messages with other peers: checks the sender and the receiver, and tells stale peers that they were removed.</summary>
+// Raft messages: checks the sender and the receiver, and tells stale peers that they were removed.
 internal sealed partial class Peer
 {
     private int _ticksWithoutLeader;
@@ -32,7 +32,7 @@ internal sealed partial class Peer
         // Some of these come from a peer of another region.
         if (message.Merge is not null)
         {
-            OnMergeMessage(message, now);
+            Merge.Step(message, now);
             return;
         }
 
@@ -45,15 +45,19 @@ internal sealed partial class Peer
 
         // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it will hear from the next leader.
         if (message.ExtraMsg is { } extra)
-            OnExtra(message.FromPeer, extra, now);
-        if (message.Message is null || !WakeBy(message.Message, now))
+            Hibernation.Step(message.FromPeer, extra, now);
+        if (message.Message is null || !Hibernation.WakeByMessage(message.Message, now))
             return;
         if (message.Message.MsgType is MessageType.MsgAppend or MessageType.MsgHeartbeat or MessageType.MsgSnapshot)
-            _ticksWithoutLeader = _ticksWithoutHeartbeat = 0;
+        {
+            _ticksWithoutLeader = 0;
+            Hibernation.OnLeaderHeard();
+        }
+
         _peersSeen[message.FromPeer.Id] = message.FromPeer;
         if (message.Message.MsgType == MessageType.MsgSnapshot)
             OnSnapshotAnnounced(message, now);
-        else if (!StepReplicaRead(message.Message, now))
+        else if (!Reads.TryStep(message.Message, now))
             _raft.Step(message.Message, now);
     }
 
@@ -117,7 +121,7 @@ internal sealed partial class Peer
 
     private void Send(Message message)
     {
-        _isAsking &= message.MsgType == MessageType.MsgHeartbeat;
+        Hibernation.OnSend(message);
         var to = RegionState.FindPeer(Region, message.To) ?? _peersSeen.GetValueOrDefault(message.To);
         // The receiver was removed after the message was made. If it got the message, it would only be told that it is removed.
         if (to is null)

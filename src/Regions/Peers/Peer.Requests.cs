@@ -2,16 +2,19 @@ using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>
-/// Checks client requests in TiKV's order, combines writes into entries, and answers requests when the outcome of their proposal is known.
-/// </summary>
+// Client requests: checks them in TiKV's order, combines writes into entries, and answers when the outcome of a proposal is known.
 internal sealed partial class Peer
 {
+    /// <summary>The number of ticks without a leader after which this peer refuses requests.</summary>
+    private const int MaxHoldTicks = 2;
+
     /// <summary>This peer's proposals whose outcome is not known yet, ascending by index.</summary>
     private readonly LinkedList<Proposal> _proposals = [];
 
@@ -28,6 +31,18 @@ internal sealed partial class Peer
     private long _pendingWriteBytes;
     private int _ticksSinceStepDown;
 
+    /// <summary>The index of this peer's last proposal that may change which commands the region accepts.</summary>
+    private ulong _lastAdminIndex;
+
+    /// <summary>Requests that have had no effect yet. Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
+    private List<RegionRequest>? _held;
+
+    /// <summary>The size of the blind writes in <see cref="_held"/>. Invariant: at most <see cref="PeerConfig.MaxPendingBytes"/>.</summary>
+    private long _heldBytes;
+
+    /// <summary>How long the current change of the leader has lasted, up to <see cref="MaxHoldTicks"/>; 0 if there is none.</summary>
+    private int _ticksBetweenLeaders;
+
     /// <summary>Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
     public int PendingWrites => _pendingWrites + Scheduler.Pending;
 
@@ -35,13 +50,10 @@ internal sealed partial class Peer
     public long PendingWriteBytes => _pendingWriteBytes + Scheduler.PendingBytes;
 
     /// <summary>Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
-    public int PendingReads => _pendingReads;
+    public int PendingReads => Reads.Pending;
 
     /// <summary>The reason why the store accepts no more data; null if it does accept data.</summary>
     public string? DiskFull { get; set; }
-
-    /// <summary>The index of this peer's last proposal that may change which commands the region accepts.</summary>
-    private ulong _lastAdminIndex;
 
     /// <summary>An entry that this peer appended while it led, and the requests that wait for it.</summary>
     /// <param name="EndsEarly">
@@ -53,15 +65,17 @@ internal sealed partial class Peer
         public IReadOnlyList<WriteRequest> Answered { get; init; } = [];
     }
 
+    // ---- admission
+
     public void Submit(RegionRequest request, TimeSpan now)
     {
-        if (IsStaleRead(request))
+        if (PeerReads.IsStaleRead(request))
         {
-            ReadStale((ReadRequest)request, now);
+            Reads.ReadStale((ReadRequest)request, now);
             return;
         }
 
-        Stir(now);
+        Hibernation.NoteActivity(now);
         if (request.Deadline <= now)
         {
             Reply(request, RegionErrors.DeadlineExceeded());
@@ -80,10 +94,7 @@ internal sealed partial class Peer
         switch (request)
         {
             case ReadRequest read:
-                if (_pendingReads >= _config.MaxPendingRequests)
-                    Reply(request, Busy($"region {Region.Id} already has {_pendingReads} waiting reads"));
-                else
-                    AddRead(read);
+                Reads.Submit(read);
                 break;
             case WriteRequest write:
                 if (CheckLoad(write.Bytes) is { } busy)
@@ -117,14 +128,13 @@ internal sealed partial class Peer
                 Out.SplitIdsWanted.Add(split);
                 break;
             case MergeRequest merge:
-                _mergesToCheck++;
-                Out.MergesWanted.Add(merge);
+                Merge.Submit(merge);
                 break;
             case ChangePeersRequest change:
                 ProposeChangePeers(change, change.Changes);
                 break;
             case TransferLeaderRequest transfer:
-                TransferLeader(transfer, now);
+                TransferLeader(transfer);
                 break;
             default:
                 throw new InvalidOperationException($"{request.GetType().Name} is no request of a region");
@@ -139,15 +149,15 @@ internal sealed partial class Peer
             return RegionErrors.StoreNotMatch(context.Peer?.StoreId ?? 0, _config.StoreId);
         if (peer.Id != Self.Id)
             return RegionErrors.MismatchPeerId(peer.Id, Self.Id);
-        if (!IsInitialized || State != Protocol.RaftServerpb.PeerState.Normal)
+        if (!IsInitialized || State != PeerState.Normal)
             return RegionErrors.RegionNotInitialized(Region.Id);
-        if (!IsLeader && !IsStaleRead(request) && (Leader is null || !IsReplicaRead(request)))
+        if (!IsLeader && !PeerReads.IsStaleRead(request) && (Leader is null || !PeerReads.IsReplicaRead(request)))
             return NotLeader();
         if (context.Term != 0 && _raft.Term > context.Term + 1)
             return RegionErrors.StaleCommand($"the request has term {context.Term}, but the leader has term {_raft.Term}");
-        if (Outdated(request) is { } epoch)
+        if (Recheck(request) is { } epoch)
             return epoch;
-        if (_merge is not null)
+        if (Merge.IsPrepared)
             return RegionErrors.ProposalInMergingMode(Region.Id);
         if (request.CheckKeys(Region) is { } keys)
             return keys;
@@ -173,7 +183,7 @@ internal sealed partial class Peer
     };
 
     /// <summary>Checks again what may have changed in the region while the request waited.</summary>
-    private Error? Outdated(RegionRequest request) => EpochMismatch(request) ?? request.CheckFlashback(Region);
+    private Error? Recheck(RegionRequest request) => EpochMismatch(request) ?? request.CheckFlashback(Region);
 
     /// <summary>
     /// Checks the request's epoch. A command on keys needs the current range; a command that changes range or membership needs the whole epoch.
@@ -210,6 +220,51 @@ internal sealed partial class Peer
     }
 
     private Error Busy(string reason) => RegionErrors.ServerIsBusy(reason, _config.BusyBackoff);
+
+    // ---- changes of the leader
+
+    // A transfer or an election usually ends within milliseconds, so requests are held meanwhile. Then this peer serves them, or names the
+    // new leader. Clients that were refused at once would pause, and guess which peer to ask next.
+
+    private bool IsBetweenLeaders => _raft.LeaderId == 0 || _raft.IsTransferring;
+
+    private bool ExpectsLeader => IsBetweenLeaders && _ticksBetweenLeaders < MaxHoldTicks;
+
+    private bool MustReleaseHeld => _held is not null && !ExpectsLeader;
+
+    /// <summary>Holds a read or a write that would be refused for lack of a leader. During a transfer, the old leader still serves reads.</summary>
+    /// <param name="refusal">The result of <see cref="Check"/>.</param>
+    private bool TryHold(RegionRequest request, Error? refusal)
+    {
+        if (!ExpectsLeader || request is not (ReadRequest or WriteRequest or LatchedRequest))
+            return false;
+        var lacksLeader = refusal is null ? request is not ReadRequest : refusal.NotLeader is not null;
+        if (!lacksLeader || _held?.Count >= _config.MaxPendingRequests || _heldBytes + BytesOf(request) > _config.MaxPendingBytes)
+            return false;
+        (_held ??= []).Add(request);
+        _heldBytes += BytesOf(request);
+        return true;
+    }
+
+    /// <summary>Submits the held requests again if the change of the leader has ended, or has taken too long.</summary>
+    private void ReleaseHeld(TimeSpan now)
+    {
+        if (!IsBetweenLeaders)
+            _ticksBetweenLeaders = 0;
+        if (!MustReleaseHeld)
+            return;
+        foreach (var request in TakeHeld())
+            Submit(request, now);
+    }
+
+    private List<RegionRequest> TakeHeld()
+    {
+        var held = _held ?? [];
+        (_held, _heldBytes) = (null, 0);
+        return held;
+    }
+
+    // ---- proposals
 
     private void AddToBatch(RegionRequest request, IReadOnlyList<Request> mutations, int bytes)
     {
@@ -303,6 +358,51 @@ internal sealed partial class Peer
         _ => RegionErrors.Other($"region {Region.Id} refused the proposal: {refusal}"),
     };
 
+    // ---- answers
+
+    /// <summary>Answers writes as soon as their entry is committed. Later reads wait until the entry is applied.</summary>
+    private void SettleCommitted(ulong committedIndex)
+    {
+        for (var node = _proposals.First; IsLeader && node is not null && node.Value.Index <= committedIndex; node = node.Next)
+        {
+            var proposal = node.Value;
+            if (!proposal.EndsEarly || proposal.Term != Term)
+                continue;
+            var requests = proposal.Requests.ToLookup(Scheduler.MayEndEarly);
+            node.Value = proposal with { Requests = [.. requests[false]], Answered = [.. requests[true].OfType<WriteRequest>()], EndsEarly = false };
+            foreach (var request in requests[true])
+            {
+                if (request is LatchedRequest latched)
+                    Scheduler.EndStep(latched, null);
+                else
+                    Reply(request, null);
+            }
+        }
+    }
+
+    private void SettleProposals(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects)
+    {
+        var nextEffect = 0;
+        while (_proposals.First is { } node && node.Value.Index <= appliedIndex)
+        {
+            var proposal = node.Value;
+            _proposals.RemoveFirst();
+            while (nextEffect < effects.Count && effects[nextEffect].Index < proposal.Index)
+                nextEffect++;
+            var effect = nextEffect < effects.Count && effects[nextEffect].Index == proposal.Index ? effects[nextEffect] : null;
+            var error = TermOfApplying(proposal.Index) == proposal.Term ? (effect as ApplyEffect.Refused)?.Error : Overwritten(proposal);
+            Settle(proposal, error, ResultOf(effect));
+        }
+    }
+
+    private static object? ResultOf(ApplyEffect? effect) => effect switch
+    {
+        ApplyEffect.Split split => split.Regions,
+        ApplyEffect.PeersChanged changed => changed.Region,
+        ApplyEffect.Executed executed => executed.Result,
+        _ => null,
+    };
+
     private Error Overwritten(Proposal proposal) =>
         RegionErrors.StaleCommand(
             $"entry {proposal.Index} of term {proposal.Term} in region {Region.Id} was overwritten by another leader");
@@ -343,7 +443,7 @@ internal sealed partial class Peer
     /// <summary>Removes and returns the requests that were never proposed. They are in no log, so that failing them is always right.</summary>
     private List<RegionRequest> TakeNeverProposed()
     {
-        var requests = TakeReads();
+        var requests = Reads.TakeAll();
         requests.AddRange(_openBatch.OfType<WriteRequest>());
         ClearBatch();
         requests.AddRange(Scheduler.StepDown(_proposals.SelectMany(p => p.Requests).ToHashSet()));
@@ -384,5 +484,20 @@ internal sealed partial class Peer
         foreach (var proposal in _proposals)
             Settle(proposal, RegionErrors.UndeterminedResult(why));
         _proposals.Clear();
+    }
+
+    private void Reply(RegionRequest request, Error? error, object? result = null) =>
+        Out.Replies.Add(new PeerReply(request, error, result));
+
+    private Error NotLeader() => RegionErrors.NotLeader(Region.Id, IsLeader ? null : Leader);
+
+    /// <summary>
+    /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being destroyed or replaced by a snapshot.
+    /// </summary>
+    public void FailAll(string why)
+    {
+        foreach (var request in TakeNeverProposed().Concat(TakeHeld()))
+            Reply(request, RegionErrors.NotLeader(Region.Id, null));
+        FailProposals(why);
     }
 }

@@ -1,8 +1,12 @@
+using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Regions.Peers;
@@ -17,8 +21,10 @@ namespace TiKvActors.Regions.Peers;
 ///     │     ◄───────────────── Installed ─────────────────     │
 ///     └── own removal applied ──►  Tombstone  ◄── told to go ──┘
 /// </code>
+/// Reads, hibernation, merges and transactions are components, with fields of their own. The peer calls them when something happens, and
+/// they see it only through the interfaces at the end of this file.
 /// </summary>
-internal sealed partial class Peer
+internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerForMerge, IReplicatedRegion
 {
     private readonly PeerConfig _config;
     private readonly RaftNode _raft;
@@ -36,6 +42,9 @@ internal sealed partial class Peer
     private HardState _durableHardState;
     private long _durableSequenceNr;
 
+    // The terms of the entries that are handed out and not applied yet, with one element for each run of entries of the same term.
+    private readonly Queue<(ulong LastIndex, ulong Term)> _applyingTerms = [];
+
     /// <param name="onRaftEvent">Receives the reasons for the decisions of the Raft node; null if they are not needed.</param>
     public Peer(PeerConfig config, PeerInitialState initial, Random random, TimeSpan now, Action<RaftEvent>? onRaftEvent = null)
     {
@@ -46,9 +55,6 @@ internal sealed partial class Peer
         _durableHardState = initial.HardState;
         _durableSequenceNr = initial.LastSequenceNr;
         AppliedIndex = initial.AppliedIndex;
-        _merge = initial.Merge;
-        // A store that opens, and one that restarts a failed peer, have synced everything that they read.
-        _storedMerge = MergeToStore;
         _compactedIndex = initial.AppliedIndex;
         _raft = new RaftNode(
             config.Raft with
@@ -70,11 +76,20 @@ internal sealed partial class Peer
             random,
             now);
         _soft = new SoftState(_raft.LeaderId, _raft.Role, _raft.Term);
-        // An answer to an earlier incarnation of this peer must answer no question of this one.
-        _lastReadId = (ulong)random.NextInt64();
-        Progress = new ReadProgress(initial.Self);
+        Reads = new PeerReads(this, _raft, config, random);
+        Hibernation = new PeerHibernation(this, _raft, config);
+        Merge = new PeerMerge(this, _raft, config, initial.Merge);
         Scheduler = new TxnScheduler(this, config);
     }
+
+    public PeerReads Reads { get; }
+
+    public PeerHibernation Hibernation { get; }
+
+    public PeerMerge Merge { get; }
+
+    /// <summary>Runs the requests that read before they write, and keeps the leader's locks and timestamps.</summary>
+    public TxnScheduler Scheduler { get; }
 
     public Region Region { get; private set; }
 
@@ -88,6 +103,9 @@ internal sealed partial class Peer
     public bool IsPersisting => _persisting is { Snapshot: null };
 
     public bool IsLeader => _raft.IsLeader;
+
+    /// <summary>True while the peer hibernates and needs no ticks.</summary>
+    public bool IsAsleep => Hibernation.IsAsleep;
 
     /// <summary>Returns whether this peer holds the leader's lease, with which it serves reads without asking the other members.</summary>
     public bool HasLease(TimeSpan now) => _raft.HasLease(now);
@@ -116,13 +134,19 @@ internal sealed partial class Peer
             .Select(f => RegionState.FindPeer(Region, f.Id)).OfType<MetaPeer>(),
     ];
 
+    /// <summary>Whether this peer leads and a voter has not responded for a while.</summary>
+    public bool HasAbsentMember => Region.Peers.Any(p => _raft.IsAbsent(p.Id));
+
     /// <summary>The region's leader; null if none is known.</summary>
     public MetaPeer? Leader => _raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, _raft.LeaderId);
 
     public bool HasOutput =>
-        _out is not null || _raft.HasReady || _openBatch.Count > 0 || _newReads.Count > 0 || _mustAsk || Scheduler.HasOutput || MustReleaseHeld;
+        _out is not null || _raft.HasReady || _openBatch.Count > 0 || MustReleaseHeld
+        || Reads.HasNew || Hibernation.HasOutput || Scheduler.HasOutput;
 
     private PeerOutput Out => _out ??= new PeerOutput();
+
+    // ---- ticks
 
     /// <summary>
     /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the pause was. The caller may also hold
@@ -135,12 +159,12 @@ internal sealed partial class Peer
         if (IsBetweenLeaders)
             _ticksBetweenLeaders = Math.Min(_ticksBetweenLeaders + 1, MaxHoldTicks);
         _raft.Tick(now);
-        FailExpired(now);
+        Reads.FailExpired(now);
         Scheduler.Tick(now);
         ReportLostProposals();
-        RepeatQuestions();
+        Reads.ResendReadIndexRequests();
         NoticeSilence();
-        PassOn();
+        ContinueHandOver();
         if (IsLeader)
         {
             LeaveJointConfiguration();
@@ -149,8 +173,8 @@ internal sealed partial class Peer
             ProposeCompaction(isIdle: ++_ticksSinceIdleCompaction >= _config.IdleCompactionTicks);
         }
 
-        TickMerge();
-        TickHibernation();
+        Merge.Tick();
+        Hibernation.Tick();
     }
 
     /// <summary>
@@ -163,32 +187,33 @@ internal sealed partial class Peer
             if (IsAsleep)
                 return int.MaxValue;
             // Each of these does something in every tick.
-            if (!IsInitialized || State != PeerState.Normal || Self.Role == PeerRole.Learner || _handsOver || _merge is not null || MergeToStore != 0
-                || !Scheduler.IsIdle || _questions.Count + _readsWithoutIndex.Count + _splitsWithoutIds + _mergesToCheck > 0
+            if (!IsInitialized || State != PeerState.Normal || Self.Role == PeerRole.Learner || _handsOver
+                || Reads.NeedsTicks || !Scheduler.IsIdle || !Merge.IsIdle || _splitsWithoutIds > 0
                 || _raft.IgnoredMembers.Count > 0 || (!IsLeader && _proposals.Count > 0) || _held is not null)
                 return 0;
-            return Math.Max(0, Math.Min(_raft.IdleTicks, IsLeader ? TicksUntilAsk : TicksUntilCall));
+            return Math.Max(0, Math.Min(_raft.IdleTicks, Hibernation.IdleTicks));
         }
     }
 
     public bool Campaign(TimeSpan now)
     {
-        Wake(now, callLeader: false);
+        Hibernation.Wake(now, wakeLeader: false);
         return _raft.Campaign(now);
     }
+
+    // ---- output
 
     /// <summary>Returns everything that the caller has to do, as accumulated since the last call.</summary>
     public PeerOutput TakeOutput(TimeSpan now)
     {
         ReleaseHeld(now);
         ProposeOpenBatch();
-        AskForReadIndex(now);
+        Reads.RequestReadIndex(now);
         var couldPersist = _persisting is null;
         if (_raft.HasReady)
             Collect(_raft.TakeReady(now), now);
         ForgetUnusedSnapshot(couldPersist);
-        if (_mustAsk)
-            Ask();
+        Hibernation.SendRequestsIfDue();
         var output = Out;
         output.Transactions = Scheduler.TakeOutput();
         _out = null;
@@ -208,19 +233,19 @@ internal sealed partial class Peer
             RememberTerms(ready.CommittedEntries);
             SettleCommitted(ready.CommittedEntries[^1].Index);
             Out.Apply = ready.CommittedEntries;
-            Out.AwaitsApplication |= IsLeader || _readsWaitingForMore.Count > 0;
+            Out.AwaitsApplication |= IsLeader || Reads.AwaitsApplication;
         }
 
         foreach (var read in ready.ReadStates)
-            OnReadState(read, now);
+            Reads.OnReadState(read, now);
         foreach (var requestId in ready.DroppedReads)
-            OnReadDropped(requestId);
+            Reads.OnReadDropped(requestId);
         foreach (var read in ready.LogReads)
             OnLogRead(read);
         foreach (var request in ready.SnapshotRequests)
         {
             Out.SnapshotRequests.Add(request);
-            PassMergeOn(request.To);
+            Merge.OnSnapshotNeeded(request.To);
         }
     }
 
@@ -245,10 +270,10 @@ internal sealed partial class Peer
             ready is { Snapshot: null },
             $"region {Region.Id}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight");
         _segments.Append(ready.Entries, sequenceNr);
-        Release(ready, sequenceNr, now);
+        FinishPersist(ready, sequenceNr, now);
     }
 
-    private void Release(Ready ready, long sequenceNr, TimeSpan now)
+    private void FinishPersist(Ready ready, long sequenceNr, TimeSpan now)
     {
         _persisting = null;
         _durableHardState = ready.HardState!;
@@ -263,9 +288,9 @@ internal sealed partial class Peer
         var led = _soft.Role == RaftRole.Leader;
         var leads = soft.Role == RaftRole.Leader;
         if (!led && (soft.Term != _soft.Term || soft.LeaderId != _soft.LeaderId))
-            FailReplicaReads();
+            Reads.FailReplicaReads();
         _soft = soft;
-        _mergeStoredBy.Clear();
+        Merge.OnLeaderChanged();
         if (led && !leads)
             OnStepDown();
         if (leads && !led)
@@ -276,18 +301,197 @@ internal sealed partial class Peer
         }
     }
 
-    private void Reply(RegionRequest request, Protocol.Errorpb.Error? error, object? result = null) =>
-        Out.Replies.Add(new PeerReply(request, error, result));
+    // ---- applied entries
 
-    private Protocol.Errorpb.Error NotLeader() => RegionErrors.NotLeader(Region.Id, IsLeader ? null : Leader);
+    private void RememberTerms(IReadOnlyList<Entry> entries)
+    {
+        for (var i = 0; i < entries.Count; i++)
+        {
+            if (i + 1 == entries.Count || entries[i + 1].Term != entries[i].Term)
+                _applyingTerms.Enqueue((entries[i].Index, entries[i].Term));
+        }
+    }
 
     /// <summary>
-    /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being destroyed or replaced by a snapshot.
+    /// Notes that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of the entries since the last
+    /// call, in order.
     /// </summary>
-    public void FailAll(string why)
+    /// <param name="locks">The number of locks in the region's rows; null if it is not known.</param>
+    public void Applied(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects, int? locks, TimeSpan now)
     {
-        foreach (var request in TakeNeverProposed().Concat(TakeHeld()))
-            Reply(request, RegionErrors.NotLeader(Region.Id, null));
-        FailProposals(why);
+        Invariant.Check(
+            appliedIndex > AppliedIndex,
+            $"region {Region.Id}, peer {Self.Id}: the applied index must increase, but changed from {AppliedIndex} to {appliedIndex}");
+        // The writes in the open batch were accepted under the old epoch, so they must be proposed with it.
+        if (effects.Count > 0)
+            ProposeOpenBatch();
+        foreach (var effect in effects)
+            TakeEffect(effect);
+        AppliedIndex = appliedIndex;
+        _raft.AdvanceApplied(appliedIndex);
+        SettleProposals(appliedIndex, effects);
+        var isSplit = effects.Any(e => e is ApplyEffect.Split);
+        if (effects.Count > 0 && effects.Any(e => e is ApplyEffect.Merged))
+            Scheduler.Merged();
+        Scheduler.Applied(isSplit, _raft.HasAppliedInTerm && appliedIndex == CommittedIndex ? locks : null);
+        Reads.OnApplied(now);
+        while (_applyingTerms.TryPeek(out var run) && run.LastIndex <= appliedIndex)
+            _applyingTerms.Dequeue();
     }
+
+    private void TakeEffect(ApplyEffect effect)
+    {
+        switch (effect)
+        {
+            case ApplyEffect.PeersChanged changed:
+                _raft.ApplyConfChange(changed.Index, changed.Change);
+                Region = changed.Region;
+                Self = RegionState.FindPeer(Region, Self.Id) ?? Self;
+                Out.ReportToPd |= IsLeader;
+                if (changed.RemovedSelf)
+                    BecomeTombstone();
+                break;
+            case ApplyEffect.Split split:
+                Region = split.Derived;
+                Out.RangeChanges.Add(new SplitTask(split.Derived, split.Regions, split.Created, IsLeader));
+                Out.ReportToPd |= IsLeader;
+                break;
+            case ApplyEffect.MergePrepared prepared:
+                Region = prepared.Region;
+                Merge.OnPrepared(prepared);
+                foreach (var request in TakeNeverProposed())
+                    Reply(request, RegionErrors.ProposalInMergingMode(Region.Id));
+                Out.ReportToPd |= IsLeader;
+                break;
+            case ApplyEffect.Merged merged:
+                Region = merged.Region;
+                Merge.OnMerged(merged);
+                Out.ReportToPd |= IsLeader;
+                break;
+            case ApplyEffect.MergeEnded ended:
+                Region = ended.Region;
+                Merge.OnEnded();
+                Out.ReportToPd |= IsLeader;
+                break;
+            case ApplyEffect.Collected collected:
+                Region = collected.Region;
+                break;
+            case ApplyEffect.FlashbackChanged changed:
+                Region = changed.Region;
+                break;
+            case ApplyEffect.LogCompacted compacted:
+                _compactedIndex = Math.Max(_compactedIndex, compacted.CompactIndex);
+                WantTruncation(compacted.CompactIndex, compacted.CompactTerm);
+                break;
+        }
+    }
+
+    private ulong TermOfApplying(ulong index)
+    {
+        foreach (var (lastIndex, term) in _applyingTerms)
+        {
+            if (index <= lastIndex)
+                return term;
+        }
+
+        throw new InvariantViolationException(
+            $"region {Region.Id}, peer {Self.Id}: entry {index} was applied, but never handed out for that");
+    }
+
+    /// <summary>Notes that the region was merged into another one on this store, which has taken over the rows.</summary>
+    public void MergedAway() => BecomeTombstone();
+
+    private void BecomeTombstone()
+    {
+        if (State == PeerState.Tombstone)
+            return;
+        State = PeerState.Tombstone;
+        Hibernation.OnTombstone();
+        Out.Destroy = true;
+        FailAll($"peer {Self.Id} of region {Region.Id} was removed before it could confirm the write");
+    }
+
+    // ---- what the components need
+
+    PeerOutput IPeerView.Out => Out;
+
+    void IPeerView.Reply(RegionRequest request, Error? error, object? result) => Reply(request, error, result);
+
+    bool IPeerForReads.IsMerging => Merge.IsPrepared;
+
+    Error? IPeerForReads.Check(RegionRequest request) => Check(request);
+
+    Error? IPeerForReads.Recheck(RegionRequest request) => Recheck(request);
+
+    Error IPeerForReads.NotLeader() => NotLeader();
+
+    void IPeerForReads.Send(Message message) => Send(message);
+
+    bool IPeerForHibernation.IsIdle =>
+        IsInitialized && State == PeerState.Normal && !_handsOver && AppliedIndex == _raft.LastIndex && _pulling is null
+        && _proposals.Count == 0 && _pendingWrites == 0 && _splitsWithoutIds == 0 && Reads.Pending == 0 && Scheduler.IsIdle && Merge.IsIdle;
+
+    void IPeerForHibernation.CompactIdleLog() => ProposeCompaction(isIdle: true);
+
+    void IPeerForHibernation.OnWoken() => _ticksWithoutLeader = 0;
+
+    ulong IPeerForMerge.CompactedIndex => Math.Max(_compactedIndex, _proposedCompactIndex);
+
+    Error? IPeerForMerge.Check(RegionRequest request) => Check(request);
+
+    void IPeerForMerge.ProposeRangeChange(RegionRequest request, AdminRequest command) => ProposeRangeChange(request, command);
+
+    ProposeResult IPeerForMerge.ProposeAdmin(AdminRequest command)
+    {
+        // The accepted writes carry the old epoch.
+        ProposeOpenBatch();
+        var result = _raft.Propose(RaftCommandCodec.Encode(new RaftCmdRequest { Header = Header(), AdminRequest = command }));
+        if (result.Accepted)
+            _lastAdminIndex = result.Index;
+        return result;
+    }
+
+    void IPeerForMerge.NoteActivity(TimeSpan now) => Hibernation.NoteActivity(now);
+
+    void IPeerForMerge.BecomeTombstone() => BecomeTombstone();
+
+    bool IReplicatedRegion.IsTransferring => _raft.IsTransferring;
+
+    bool IReplicatedRegion.IsSplitting => _rangeChangesInLog > 0;
+
+    void IReplicatedRegion.Read(LatchedRequest request)
+    {
+        request.MinAppliedIndex = 0;
+        if (request.MeetsBlindWrites)
+        {
+            ProposeOpenBatch();
+            request.MinAppliedIndex = _raft.LastIndex;
+        }
+
+        Reads.Submit(request);
+    }
+
+    void IReplicatedRegion.Write(LatchedRequest request, LatchedStep.Write step)
+    {
+        request.MinAppliedIndex = 0;
+        AddToBatch(request, step.Mutations, step.Bytes);
+        _openCommand.GcSafePoint = Math.Max(_openCommand.GcSafePoint, step.GcSafePoint);
+    }
+
+    void IReplicatedRegion.Write(WriteRequest request)
+    {
+        if (Recheck(request) is { } moved)
+            Settle(request, moved);
+        else
+            AddToBatch(request, request.Mutations, request.Bytes);
+    }
+
+    void IReplicatedRegion.ProposeOpenBatch() => ProposeOpenBatch();
+
+    void IReplicatedRegion.Propose(RegionRequest request, RaftCmdRequest command, ulong term) =>
+        Propose([request], command, requiredTerm: term);
+
+    Error IReplicatedRegion.ErrorOf(Refusal refusal) => Refused(refusal, 0);
+
+    void IReplicatedRegion.Reply(RegionRequest request, Error? error, object? result) => Reply(request, error, result);
 }

@@ -38,7 +38,7 @@ internal static class PeerMessage
     public sealed record WakeUp(ulong LostStoreId);
 
     /// <summary>
-    /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="Peer.Resolve"/>. The applier sends the answer
+    /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>. The applier sends the answer
     /// to the store.
     /// </summary>
     public sealed record Resolve(ulong Timestamp);

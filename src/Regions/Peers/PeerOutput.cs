@@ -75,18 +75,18 @@ internal sealed class PeerOutput
     /// <summary>Splits for which PD has to be asked for ids; then <see cref="Peer.ProposeSplit"/>.</summary>
     public List<SplitRequest> SplitIdsWanted { get; } = [];
 
-    /// <summary>Requested merges for which the other region's state on this store has to be read; then <see cref="Peer.ProposeMerge"/>.</summary>
+    /// <summary>Requested merges for which the other region's state on this store has to be read; then <see cref="PeerMerge.Propose"/>.</summary>
     public List<MergeRequest> MergesWanted { get; } = [];
 
     /// <summary>The splits, and the merges of other regions into this one, that were applied here, in their order.</summary>
     public List<RangeChange> RangeChanges { get; } = [];
 
-    /// <summary>If not null, the data engine has to be synced because a merge has been applied; then <see cref="Peer.MergeStored"/> with this index.</summary>
-    public ulong? StoreMerge { get; set; }
+    /// <summary>If not null, the data engine has to be synced because a merge has been applied; then <see cref="PeerMerge.Stored"/> with this index.</summary>
+    public ulong? SyncMerge { get; set; }
 
     /// <summary>
     /// A merge of this region. The states of the region and of the target have to be read from one snapshot of the data engine; then
-    /// <see cref="Peer.MergeCompared"/>.
+    /// <see cref="PeerMerge.Compare"/>.
     /// </summary>
     public MergeState? MergeToCompare { get; set; }
 

@@ -120,8 +120,8 @@ internal sealed partial class PeerShell
         if (initialized)
             RegisterApplier(region, apply!, initial.Merge);
         _failPoints.Hit(RegionFailPoints.Started);
-        _peer.TellProgress();
-        _host.Serve(_peer.Progress, _ticks);
+        _peer.Reads.PublishProgress();
+        _host.Serve(_peer.Reads.Progress, _ticks);
         _host.Events.PeerStarted(_start.RegionId, _start.Self.Id, _peer.Term, initial.AppliedIndex, _peer.LastIndex);
         if (_start.Campaign)
             _peer.Campaign(_host.Now);

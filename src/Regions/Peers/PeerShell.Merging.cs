@@ -39,7 +39,7 @@ internal sealed partial class PeerShell
         }
     }
 
-    private void StoreMerge(ulong index)
+    private void SyncMerge(ulong index)
     {
         _failPoints.Hit(MergeFailPoints.BeforeMergeSync);
         var engine = _host.Engine;
@@ -70,12 +70,12 @@ internal sealed partial class PeerShell
         {
             case MergeStored stored:
                 _failPoints.Hit(MergeFailPoints.MergeSynced);
-                _peer.MergeStored(stored.Index);
+                _peer.Merge.Stored(stored.Index);
                 return true;
             case MergeCompared compared:
                 _failPoints.Hit(MergeFailPoints.MergeCompared);
                 _isComparingMerge = false;
-                _peer.MergeCompared(compared.Source, compared.Target);
+                _peer.Merge.Compare(compared.Source, compared.Target);
                 return true;
             case PeerMessage.MergedAway:
                 _failPoints.Hit(MergeFailPoints.MergedAway);

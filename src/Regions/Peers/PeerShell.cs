@@ -154,7 +154,7 @@ internal sealed partial class PeerShell
         {
             // The request is answered in every phase.
             _mergesWanted.Remove(read.Request);
-            _peer.ProposeMerge(read.Request, read.Target);
+            _peer.Merge.Propose(read.Request, read.Target);
             PumpLater();
             return true;
         }
@@ -206,7 +206,7 @@ internal sealed partial class PeerShell
                 OnTick();
                 break;
             case PeerMessage.WakeUp wake:
-                _peer.WakeUp(wake.LostStoreId, _host.Now);
+                _peer.Hibernation.WakeByStore(wake.LostStoreId, _host.Now);
                 break;
             case PeerMessage.IgnoreStores lost:
                 _peer.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, _host.Now);
@@ -215,7 +215,7 @@ internal sealed partial class PeerShell
                 _peer.GiveUp(last.Epoch);
                 break;
             case PeerMessage.Resolve resolve:
-                if (_peer.Resolve(resolve.Timestamp) is { } bound)
+                if (_peer.Reads.Resolve(resolve.Timestamp) is { } bound)
                     _host.Resolve(new SafeTsQuestion(_start.RegionId, resolve.Timestamp, _peer.Term, bound));
                 break;
             case PeerMessage.Decided decided:
@@ -241,8 +241,8 @@ internal sealed partial class PeerShell
                 break;
         }
 
-        _peer.KeepAwake(_peer.IsLeader && _size.IsSplitDue, _host.Now);
-        _peer.TellProgress();
+        _peer.Hibernation.KeepAwake(_peer.IsLeader && _size.IsSplitDue, _host.Now);
+        _peer.Reads.PublishProgress();
         ReportSleep();
         PumpLater();
         return true;
@@ -291,7 +291,7 @@ internal sealed partial class PeerShell
         if (_phase != Phase.Running || !_peer.HasOutput)
             return;
         var output = _peer.TakeOutput(_host.Now);
-        _peer.TellProgress();
+        _peer.Reads.PublishProgress();
         if (output.Persist is { } advanced)
         {
             _failPoints.Hit(RegionFailPoints.BeforePersist);
@@ -330,8 +330,8 @@ internal sealed partial class PeerShell
 
         foreach (var wanted in output.MergesWanted)
             ReadMergeTarget(wanted);
-        if (output.StoreMerge is { } merge)
-            StoreMerge(merge);
+        if (output.SyncMerge is { } merge)
+            SyncMerge(merge);
         if (output.MergeToCompare is { } compared)
             CompareMerge(compared);
         if (output.Replies.Count > 0)

@@ -101,7 +101,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         request.MemoryLocks = _memoryLocks.In(region.Term);
         request.KnownWrites = _timestamps.KnownWritesIn(region.Term);
         request.KnownLocks = _ownLocks.Of(request.Keys);
-        return new DecisionTask(request, RegionAsRead);
+        return new DecisionTask(request, RegionWithSafePoint);
     }
 
     /// <summary>Carries out what a request has decided. Called in answer to <see cref="PeerOutput.Decisions"/>.</summary>
@@ -345,7 +345,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     // ---- reads
 
     /// <summary>The region with the highest safe point that is known.</summary>
-    public Region RegionAsRead => _safePoint.Apply(region.Region);
+    public Region RegionWithSafePoint => _safePoint.Apply(region.Region);
 
     /// <summary>The safe point from PD, below which no transaction may read any more. Never decreases.</summary>
     public ulong TxnSafePoint
@@ -367,7 +367,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public ReadTask Prepare(ReadRequest read)
     {
         read.MemoryLocks = _memoryLocks.In(region.Term);
-        return new ReadTask(read, RegionAsRead);
+        return new ReadTask(read, RegionWithSafePoint);
     }
 
     /// <param name="term">A term in which this peer already led when it asked PD for <paramref name="timestamp"/>.</param>

@@ -24,7 +24,7 @@ internal static class LocklessRanges
             if (progress.SafeTs >= safePoint - 1)
                 ranges.Add((region.StartKey, region.EndKey));
             else
-                progress.Ask();
+                progress.NoteDemand();
         }
 
         ranges.Sort((a, b) => KeyRanges.Compare(a.Start, b.Start));

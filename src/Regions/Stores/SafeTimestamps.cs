@@ -45,7 +45,7 @@ internal sealed class SafeTimestamps(
     /// <returns>Whether to start a round. If so, the caller gets a timestamp from PD and calls <see cref="Begin"/>.</returns>
     public bool Tick(TimeSpan now)
     {
-        if (peers.TakeAsked())
+        if (peers.TakeDemand())
             _askedUntil = now + keepFor;
         if (now < _askedUntil)
         {

@@ -166,7 +166,7 @@ public sealed class HibernationTests
         _cluster.Tick(Long);
         Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.IsAsleep));
 
-        follower.Peer.WakeUp(leader.StoreId, _cluster.Now);
+        follower.Peer.Hibernation.WakeByStore(leader.StoreId, _cluster.Now);
         _cluster.Run();
         var next = _cluster.Elect();
         Assert.True(next.Peer.Term > term);
@@ -185,7 +185,7 @@ public sealed class HibernationTests
         var term = leader.Peer.Term;
         _cluster.Tick(Long);
         var woken = Follower(leader);
-        woken.Peer.WakeUp(0, _cluster.Now);
+        woken.Peer.Hibernation.WakeByStore(0, _cluster.Now);
         _cluster.Run();
         // The other follower learns nothing from the leader's heartbeats, and sleeps on.
         Assert.Equal([leader, woken], _cluster.Replicas.Where(r => !r.Peer.IsAsleep).OrderBy(r => r != leader));
@@ -231,7 +231,7 @@ public sealed class HibernationTests
         _cluster.Tick(Long);
         Assert.True(gone.Peer.IsAsleep);
 
-        gone.Peer.WakeUp(0, _cluster.Now);
+        gone.Peer.Hibernation.WakeByStore(0, _cluster.Now);
         _cluster.Tick(Long);
         Assert.True(gone.IsDestroyed);
     }

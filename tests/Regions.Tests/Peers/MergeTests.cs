@@ -199,11 +199,11 @@ public sealed class MergeTests
     {
         var region = Target.Peer.Region;
         var progress = new ReadProgress(Target.Peer.Self);
-        progress.Tell(region, 6, 1, 20);
+        progress.Publish(region, 6, 1, 20);
         progress.Learn(new ReadState { AppliedIndex = 20, SafeTs = 100 });
         Assert.Equal(100ul, progress.SafeTs);
 
-        progress.Tell(RegionState.Merge(Source.Peer.Region, region, 25), 6, 1, 30);
+        progress.Publish(RegionState.Merge(Source.Peer.Region, region, 25), 6, 1, 30);
         Assert.Equal(0ul, progress.SafeTs);
         progress.Learn(new ReadState { AppliedIndex = 24, SafeTs = 110 });
         Assert.Equal(0ul, progress.SafeTs);

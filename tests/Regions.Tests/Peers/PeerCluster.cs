@@ -323,11 +323,11 @@ internal sealed class PeerCluster
             }
 
             foreach (var merge in output.MergesWanted)
-                Peer.ProposeMerge(merge, Memory.States.GetValueOrDefault(merge.Target.Id));
-            if (output.StoreMerge is { } stored)
-                Peer.MergeStored(stored);
+                Peer.Merge.Propose(merge, Memory.States.GetValueOrDefault(merge.Target.Id));
+            if (output.SyncMerge is { } stored)
+                Peer.Merge.Stored(stored);
             if (output.MergeToCompare is { } compared)
-                Peer.MergeCompared(Memory.States[Peer.Region.Id], Memory.States.GetValueOrDefault(compared.Target.Id));
+                Peer.Merge.Compare(Memory.States[Peer.Region.Id], Memory.States.GetValueOrDefault(compared.Target.Id));
             if (output.GiveUp)
                 _cluster._replicas.Remove((StoreId, Peer.Region.Id));
             if (output.Destroy)

@@ -23,7 +23,7 @@ public sealed class SafeTimestampsTests
         {
             var (id, table) = (self.StoreId, new ReadProgressTable());
             table.Add(1, _peers[id] = new ReadProgress(self));
-            _peers[id].Tell(_region, term: 6, leaderId: 11, appliedIndex: 20);
+            _peers[id].Publish(_region, term: 6, leaderId: 11, appliedIndex: 20);
             _stores[id] = new SafeTimestamps(
                 id, table, TimeSpan.FromMinutes(1), to => _wanted.Add((id, to)), (region, ts) => _asked.Add((region, ts)),
                 (to, request) => _sent.Enqueue((id, to, request)));
@@ -45,7 +45,7 @@ public sealed class SafeTimestampsTests
     {
         var now = TimeSpan.FromHours(1);
         Assert.False(_stores[1].Tick(now));
-        _peers[2].Ask();
+        _peers[2].NoteDemand();
         Assert.True(_stores[2].Tick(now));
         Assert.Equal([(2ul, 1ul)], _wanted);
         _stores[1].Want(now);
@@ -58,11 +58,11 @@ public sealed class SafeTimestampsTests
     [Fact]
     public void Leader_without_a_majority_finds_no_safe_timestamp()
     {
-        _peers[2].Tell(_region, term: 7, leaderId: 0, appliedIndex: 20);
-        _peers[3].Tell(_region, term: 7, leaderId: 12, appliedIndex: 20);
+        _peers[2].Publish(_region, term: 7, leaderId: 0, appliedIndex: 20);
+        _peers[3].Publish(_region, term: 7, leaderId: 12, appliedIndex: 20);
         Round(100, applied: 20, safeTs: 100);
         Assert.Equal([0ul, 0ul, 0ul], SafeTs);
-        _peers[3].Tell(_region, term: 6, leaderId: 11, appliedIndex: 20);
+        _peers[3].Publish(_region, term: 6, leaderId: 11, appliedIndex: 20);
         Round(200, applied: 20, safeTs: 200);
         Assert.Equal([200ul, 0ul, 0ul], SafeTs);
     }
@@ -93,9 +93,9 @@ public sealed class SafeTimestampsTests
         Round(300, applied: 50, safeTs: 300);
         Assert.Equal(0ul, _peers[2].SafeTs);
         // The safe timestamp of a peer that is always behind advances, too.
-        _peers[2].Tell(_region, term: 6, leaderId: 11, appliedIndex: 35);
+        _peers[2].Publish(_region, term: 6, leaderId: 11, appliedIndex: 35);
         Assert.Equal(100ul, _peers[2].SafeTs);
-        _peers[2].Tell(_region, term: 6, leaderId: 11, appliedIndex: 45);
+        _peers[2].Publish(_region, term: 6, leaderId: 11, appliedIndex: 45);
         Assert.Equal(200ul, _peers[2].SafeTs);
     }
 

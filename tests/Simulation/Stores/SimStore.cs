@@ -399,7 +399,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         if (_router.GetValueOrDefault(peer.RegionId) == peer)
             _router.Remove(peer.RegionId);
         if (peer.Shell.Peer is { } stopped)
-            Progress.Remove(peer.RegionId, stopped.Progress);
+            Progress.Remove(peer.RegionId, stopped.Reads.Progress);
         _mailbox.Post(() =>
         {
             _pulls.PeerStopped(peer);

@@ -1,0 +1,364 @@
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
+using TiKvActors.Regions.Apply;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>What <see cref="PeerMerge"/> needs from its peer.</summary>
+internal interface IPeerForMerge : IPeerView
+{
+    /// <summary>No compaction that this peer has applied or proposed removes entries above this index from any replica's log.</summary>
+    ulong CompactedIndex { get; }
+
+    /// <summary>Returns why the peer cannot serve a new request; null if it can.</summary>
+    Error? Check(RegionRequest request);
+
+    /// <summary>Proposes a command that gives keys of the region away, and answers the request when the outcome is known.</summary>
+    void ProposeRangeChange(RegionRequest request, AdminRequest command);
+
+    /// <summary>Proposes a command that may change the epoch, and for which no request waits.</summary>
+    ProposeResult ProposeAdmin(AdminRequest command);
+
+    /// <summary>Wakes the peer, or keeps it from hibernating.</summary>
+    void NoteActivity(TimeSpan now);
+
+    /// <summary>Has the peer destroyed.</summary>
+    void BecomeTombstone();
+}
+
+/// <summary>
+/// Merges a peer's region into an adjacent one, or an adjacent one into it. The source's leader drives a merge with each tick, until the
+/// target has taken over the range or the merge is rolled back. See "Merging regions" in docs/internals/architecture.md.
+/// <code>
+///   source   PrepareMerge ── all replicas have stored it ──┐                 ┌── RollbackMerge
+///                                                          ▼                 │
+///   target                                            CommitMerge,  or any change of its epoch
+/// </code>
+/// </summary>
+internal sealed class PeerMerge
+{
+    private readonly IPeerForMerge _peer;
+    private readonly RaftNode _raft;
+    private readonly PeerConfig _config;
+
+    /// <summary>The peers that have reported to this leader that they have stored the entry at <see cref="UnsettledIndex"/>.</summary>
+    private readonly HashSet<ulong> _storedBy = [];
+
+    /// <summary>The merge into another region that this region has prepared; null if there is none.</summary>
+    private MergeState? _prepared;
+
+    /// <summary>The index of the last merge entry in the region's log that this peer has applied and synced; 0 if there is none.</summary>
+    private ulong _storedIndex;
+
+    /// <summary>The index of the last entry that this peer has proposed to commit or to end a merge.</summary>
+    private ulong _stepIndex;
+
+    private int _ticksSincePrepare;
+
+    /// <summary>The number of requested merges for which the target's state is being read.</summary>
+    private int _pendingRequests;
+
+    /// <summary>Whether the target has changed, so that the merge can never be committed.</summary>
+    private bool _isOutdated;
+
+    /// <summary>Whether another store has reported that the merge is committed. The target's peer here may still have to do so.</summary>
+    private bool _isCommitted;
+
+    /// <param name="prepared">The merge that the region had prepared when the peer started; null if there is none.</param>
+    public PeerMerge(IPeerForMerge peer, RaftNode raft, PeerConfig config, MergeState? prepared)
+    {
+        (_peer, _raft, _config, _prepared) = (peer, raft, config, prepared);
+        // A store that opens, and one that restarts a failed peer, have synced everything that they read.
+        _storedIndex = UnsettledIndex;
+    }
+
+    /// <summary>True while the region is the source of a prepared merge. Until that merge ends, the region serves no requests.</summary>
+    public bool IsPrepared => _prepared is not null;
+
+    /// <summary>True if the region takes part in no merge, and none is requested.</summary>
+    public bool IsIdle => UnsettledIndex == 0 && _pendingRequests == 0;
+
+    /// <summary>
+    /// Whether the last proposed step is still to be applied. After a change of leader it may be gone from the log. In an idle region no
+    /// other entry would ever be applied at its index.
+    /// </summary>
+    public bool IsStepPending => _stepIndex > _peer.AppliedIndex && _stepIndex <= _raft.LastIndex;
+
+    /// <summary>
+    /// True while no follower may need a snapshot because of a compaction: a snapshot could lead it past a merge that it has not applied,
+    /// and its store would keep the other region's peer. A new leader doesn't know whether there is such a merge until it has applied an
+    /// entry of its own.
+    /// </summary>
+    public bool MustKeepLog => UnsettledIndex != 0 || IsStepPending || !_raft.HasAppliedInTerm;
+
+    /// <summary>The index of the merge entry in the region's log that all replicas have to store; 0 if there is none.</summary>
+    private ulong UnsettledIndex => _prepared?.Commit ?? (Region.MergeIsUnsettled ? Region.MergeIndex : 0);
+
+    private Region Region => _peer.Region;
+
+    // ---- requests
+
+    /// <summary>Accepts a request that the peer has checked, and has the target's state read. Then <see cref="Propose"/>.</summary>
+    public void Submit(MergeRequest request)
+    {
+        _pendingRequests++;
+        _peer.Out.MergesWanted.Add(request);
+    }
+
+    /// <summary>
+    /// Proposes to merge the region into another one. Called in answer to <see cref="PeerOutput.MergesWanted"/>. If the caller's record of
+    /// the other region is out of date, the merge would only interrupt the service and be rolled back.
+    /// </summary>
+    /// <param name="target">The other region's state on this store; null if there is none.</param>
+    public void Propose(MergeRequest request, RegionLocalState? target)
+    {
+        _pendingRequests--;
+        if (_peer.Check(request) is { } refusal)
+        {
+            _peer.Reply(request, refusal);
+            return;
+        }
+
+        var error = target is { State: PeerState.Normal } && target.Region.RegionEpoch.Equals(request.Target.RegionEpoch)
+            ? RegionState.CheckMerge(Region, target.Region)
+            : $"region {Region.Id} cannot merge into region {request.Target.Id}, which has changed";
+        if (error is null && !_raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 }))
+            error = $"region {Region.Id} cannot merge into region {request.Target.Id} while a replica is behind or does not respond";
+        if (error is not null)
+        {
+            _peer.Reply(request, RegionErrors.Other(error));
+            return;
+        }
+
+        var prepare = new PrepareMergeRequest { Target = target!.Region };
+        _peer.ProposeRangeChange(request, new AdminRequest { CmdType = AdminCmdType.PrepareMerge, PrepareMerge = prepare });
+    }
+
+    // ---- changes of the peer
+
+    /// <summary>Notes that the source has applied PrepareMerge.</summary>
+    public void OnPrepared(ApplyEffect.MergePrepared prepared)
+    {
+        Reset(prepared.Merge);
+        _peer.Out.SyncMerge = prepared.Index;
+    }
+
+    /// <summary>Notes that the target has applied CommitMerge, and so has taken over the source's range.</summary>
+    public void OnMerged(ApplyEffect.Merged merged)
+    {
+        Reset(null);
+        _peer.Out.RangeChanges.Add(new MergeTask(merged.Region, merged.Source, merged.PreparedAt));
+        _peer.Out.SyncMerge = merged.Index;
+    }
+
+    /// <summary>Notes that the merge is rolled back, or that all replicas of the target have stored it.</summary>
+    public void OnEnded() => Reset(null);
+
+    /// <summary>Notes that a snapshot has replaced the region's state, and is synced.</summary>
+    public void OnSnapshotInstalled()
+    {
+        Reset(null);
+        _storedIndex = Region.MergeIndex;
+    }
+
+    /// <summary>Notes that the role, the term or the leader has changed. The followers report to the new leader again.</summary>
+    public void OnLeaderChanged() => _storedBy.Clear();
+
+    /// <summary>
+    /// Transfers the leadership to an older replica if a follower needs a snapshot, but has yet to apply a merge. The follower can't
+    /// install the snapshot: its store still has the other region's peer. This leader's log begins after the merge, because the replica
+    /// was added later.
+    /// </summary>
+    public void OnSnapshotNeeded(ulong follower)
+    {
+        if (!Region.MergeIsUnsettled || follower > _peer.Self.Id || _storedBy.Contains(follower))
+            return;
+        var older = _raft.Followers
+            .Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate } && f.Id < _peer.Self.Id)
+            .OrderBy(f => f.Id);
+        if (older.Select(f => f.Id).FirstOrDefault() is not 0 and var target)
+            _raft.TransferLeader(target);
+    }
+
+    /// <summary>Forgets what is known of an earlier merge.</summary>
+    private void Reset(MergeState? prepared)
+    {
+        _prepared = prepared;
+        _storedBy.Clear();
+        _ticksSincePrepare = 0;
+        _isOutdated = _isCommitted = false;
+    }
+
+    // ---- steps
+
+    public void Tick()
+    {
+        if (_prepared is not null)
+        {
+            _peer.Out.MergeToCompare = _prepared;
+            _ticksSincePrepare++;
+        }
+
+        Advance();
+    }
+
+    /// <summary>Notes that the merge entry of <see cref="PeerOutput.SyncMerge"/> is synced.</summary>
+    public void Stored(ulong index)
+    {
+        _storedIndex = Math.Max(_storedIndex, index);
+        // The source serves no requests, so the merge doesn't wait for the next tick.
+        Advance();
+    }
+
+    /// <summary>
+    /// Finds out how the merge has ended, if it has, by comparing the regions' states on this store. A peer of the target applies
+    /// CommitMerge only by its log, and the same write replaces the source's state by a tombstone. So if the target's epoch has changed
+    /// and the source's state has not, then the merge was not committed, and never will be.
+    /// </summary>
+    /// <param name="source">The state of this region in a snapshot of the data engine.</param>
+    /// <param name="target">The state of the other region in the same snapshot; null if there is none.</param>
+    public void Compare(RegionLocalState? source, RegionLocalState? target)
+    {
+        if (_prepared is null || source is not { State: PeerState.Merging } || source.MergeState.Commit != _prepared.Commit)
+            return;
+        var expected = _prepared.Target.Peers.First(p => p.StoreId == _config.StoreId);
+        var found = target?.Region.Peers.FirstOrDefault(p => p.StoreId == _config.StoreId);
+        if (found?.Id == expected.Id && RegionState.IsOlder(_prepared.Target.RegionEpoch, target!.Region.RegionEpoch))
+        {
+            Invariant.Check(
+                !_isCommitted,
+                $"region {Region.Id}, peer {_peer.Self.Id}: its merge was committed, "
+                    + $"but region {target.Region.Id} has changed here without it");
+            _isOutdated = true;
+        }
+        else if (_isCommitted && (target is null or { State: PeerState.Tombstone } || found is null || found.Id > expected.Id))
+        {
+            // The peer that would have taken over the rows was removed before it could do so.
+            _peer.BecomeTombstone();
+        }
+    }
+
+    /// <summary>Handles a message about a merge, from a peer of this region or of the other one.</summary>
+    public void Step(RaftMessage message, TimeSpan now)
+    {
+        var merge = message.Merge;
+        switch (merge.Step)
+        {
+            case MergeStep.MergeStored when _raft.IsLeader && merge.Index == UnsettledIndex:
+                if (_storedBy.Add(message.FromPeer.Id))
+                    Advance();
+                break;
+            case MergeStep.MergeOutdated when _raft.IsLeader && merge.Index == _prepared?.Commit:
+                _isOutdated = true;
+                break;
+            case MergeStep.MergeCommitted when merge.Index == _prepared?.Commit:
+                _isCommitted = true;
+                break;
+            case MergeStep.MergeCommit or MergeStep.MergeCancel when LeadsUnchangedTarget(message):
+                _peer.NoteActivity(now);
+                if (merge.Step == MergeStep.MergeCancel)
+                    ProposeNextVersion();
+                else
+                    ProposeCommit(merge);
+                break;
+        }
+    }
+
+    /// <summary>Proposes to raise the region's version and change nothing else. That cancels every merge into this region.</summary>
+    public void ProposeNextVersion() =>
+        ProposeStep(new AdminRequest { CmdType = AdminCmdType.RollbackMerge, RollbackMerge = new RollbackMergeRequest() });
+
+    /// <summary>Takes the next step of a merge, or repeats one, because messages get lost. A follower reports to its leader.</summary>
+    private void Advance()
+    {
+        var index = UnsettledIndex;
+        if (index == 0)
+            return;
+        if (!_raft.IsLeader)
+        {
+            if (_storedIndex >= index)
+                TellLeader(MergeStep.MergeStored, index);
+            if (_isOutdated)
+                TellLeader(MergeStep.MergeOutdated, index);
+            return;
+        }
+
+        if (_storedIndex >= index)
+            _storedBy.Add(_peer.Self.Id);
+        if (IsStepPending)
+            return;
+        var isStored = Region.Peers.All(p => _storedBy.Contains(p.Id));
+        if (_prepared is not null)
+            AdvanceSource(_prepared, isStored);
+        else if (isStored)
+            ProposeStep(new AdminRequest { CmdType = AdminCmdType.CommitMerge, CommitMerge = new CommitMergeRequest { Commit = index } });
+    }
+
+    /// <summary>Rolls the merge back, or asks the target to commit it or to cancel it.</summary>
+    private void AdvanceSource(MergeState merge, bool isStored)
+    {
+        if (_isOutdated)
+        {
+            ProposeStep(new AdminRequest
+            {
+                CmdType = AdminCmdType.RollbackMerge,
+                RollbackMerge = new RollbackMergeRequest { Commit = merge.Commit },
+            });
+            return;
+        }
+
+        var isLate = _ticksSincePrepare > _config.MergePatienceTicks;
+        if (!isLate && !isStored)
+            return;
+        var step = new MergeMessage { Step = isLate ? MergeStep.MergeCancel : MergeStep.MergeCommit, Index = merge.Commit };
+        if (!isLate)
+            step.Source = Region;
+        foreach (var member in merge.Target.Peers)
+            Send(merge.Target, member, step);
+    }
+
+    /// <summary>Returns whether this peer leads the target of a merge, and the target is still as the source expects it.</summary>
+    private bool LeadsUnchangedTarget(RaftMessage message) =>
+        _raft.IsLeader && _peer.State == PeerState.Normal && _prepared is null && _raft.HasAppliedInTerm && !IsStepPending
+        && Region.RegionEpoch.Equals(message.RegionEpoch);
+
+    private void ProposeCommit(MergeMessage merge)
+    {
+        // Every follower must have all entries that a compaction may have removed, so that it gets the merge by the log. See MustKeepLog.
+        var compacted = _peer.CompactedIndex;
+        if (merge.Source is null || RegionState.CheckMerge(merge.Source, Region) is not null
+            || !_raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 } && f.MatchIndex >= compacted))
+            return;
+        ProposeStep(new AdminRequest
+        {
+            CmdType = AdminCmdType.CommitMerge,
+            CommitMerge = new CommitMergeRequest { Source = merge.Source, Commit = merge.Index },
+        });
+    }
+
+    private void ProposeStep(AdminRequest step)
+    {
+        var result = _peer.ProposeAdmin(step);
+        if (result.Accepted)
+            _stepIndex = result.Index;
+    }
+
+    private void TellLeader(MergeStep step, ulong index)
+    {
+        if (_peer.Leader is { } leader)
+            Send(Region, leader, new MergeMessage { Step = step, Index = index });
+    }
+
+    private void Send(Region region, MetaPeer to, MergeMessage merge) => _peer.Out.Messages.Add(new RaftMessage
+    {
+        RegionId = region.Id,
+        FromPeer = _peer.Self,
+        ToPeer = to,
+        RegionEpoch = region.RegionEpoch,
+        Merge = merge,
+    });
+}
