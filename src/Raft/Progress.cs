@@ -25,13 +25,13 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public ulong AckedRound { get; set; }
 
     /// <summary>The highest commit index that the peer was told.</summary>
-    public ulong ToldCommit { get; set; }
+    public ulong SentCommit { get; set; }
 
     /// <summary>The journal read under way for this peer.</summary>
     public LogRead? PendingRead { get; set; }
 
     /// <summary>True if an append must be sent although there is nothing new: the follower's answer shows where its log is.</summary>
-    public bool Nudge { get; private set; }
+    public bool NeedsEmptyAppend { get; private set; }
 
     private Inflights Inflights { get; } = inflights;
     private bool _probeSent;
@@ -53,7 +53,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// </summary>
     public void Sent(ulong last, long bytes)
     {
-        Nudge = false;
+        NeedsEmptyAppend = false;
         if (State == ReplicationState.Probe)
         {
             _probeSent = true;
@@ -113,7 +113,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     {
         _probeSent = false;
         _readFailed = false;
-        Nudge = State == ReplicationState.Replicate && Match < lastIndex && Match == _matchAtHeartbeat;
+        NeedsEmptyAppend = State == ReplicationState.Replicate && Match < lastIndex && Match == _matchAtHeartbeat;
         _matchAtHeartbeat = Match;
     }
 

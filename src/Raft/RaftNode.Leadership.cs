@@ -323,7 +323,7 @@ public sealed partial class RaftNode
             return Refusal.Transferring;
         _transferee = to;
         _electionElapsed = 0;
-        TryHandOver(_progress[to]);
+        SendTimeoutNowIfCaughtUp(_progress[to]);
         return Refusal.None;
     }
 
@@ -356,7 +356,7 @@ public sealed partial class RaftNode
     /// tell the followers what is committed.
     /// </summary>
     private int HeartbeatInterval =>
-        _leaseFrom is not null && _roundReads.Count == 0 && All(peer => HasWholeLog(peer) || IsAbsent(peer))
+        _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(peer => HasWholeLog(peer) || IsAbsent(peer))
             ? _config.QuietHeartbeatTicks
             : _config.HeartbeatTicks;
 
@@ -377,14 +377,14 @@ public sealed partial class RaftNode
         LeaderId = Id;
         _electionElapsed = _heartbeatElapsed = 0;
         _transferee = 0;
-        _passingTo.Clear();
+        _peerSnapshotsTo.Clear();
         _snapshotRequests.Clear();
         ResetLease();
         foreach (var member in _group.Members)
             _progress[member] = NewProgress(member);
         _termStartIndex = LastIndex + 1;
         // Once this empty entry is committed, the leader knows what earlier terms have committed (paper 8).
-        AppendOwn(new Entry());
+        AppendAsLeader(new Entry());
     }
 
     private void DropLeadership()
@@ -412,7 +412,7 @@ public sealed partial class RaftNode
     private Progress NewProgress(ulong id) =>
         new(id, LastIndex + 1, new Inflights(_config.MaxInflightMessages, _config.MaxInflightBytes));
 
-    private void TryHandOver(Progress peer)
+    private void SendTimeoutNowIfCaughtUp(Progress peer)
     {
         if (peer.Id != _transferee || peer.Match != LastIndex)
             return;
@@ -499,7 +499,7 @@ public sealed partial class RaftNode
                 Commit = commit,
                 Context = context,
             });
-            peer.ToldCommit = Math.Max(peer.ToldCommit, commit);
+            peer.SentCommit = Math.Max(peer.SentCommit, commit);
         }
         ConfirmRounds();
     }
@@ -561,10 +561,10 @@ public sealed partial class RaftNode
     public bool IsQuiet =>
         IsLeader && IsSettled && HasCommittedInTerm && _transferee == 0 && !_group.IsJoint
         && _newReads.Count == 0 && _roundReads.Count == 0 && _readStates.Count == 0
-        && All(peer => (HasWholeLog(peer) && peer.ToldCommit == LastIndex) || IsAbsent(peer));
+        && AllFollowers(peer => (HasWholeLog(peer) && peer.SentCommit == LastIndex) || IsAbsent(peer));
 
     /// <summary>Returns whether <paramref name="predicate"/> holds for all other members.</summary>
-    private bool All(Predicate<Progress> predicate)
+    private bool AllFollowers(Predicate<Progress> predicate)
     {
         for (var i = 0; i < _progress.Count; i++)
         {

@@ -7,7 +7,7 @@ namespace TiKvActors.Raft;
 public sealed partial class RaftNode
 {
     /// <summary>Marks a snapshot from a peer that does not lead.</summary>
-    private static readonly ByteString _passedOn = ByteString.CopyFromUtf8("PassedOn");
+    private static readonly ByteString _peerSnapshot = ByteString.CopyFromUtf8("PassedOn");
 
     /// <summary>Marks the answer of a voter that does not vote because it has no data.</summary>
     private static readonly ByteString _noData = ByteString.CopyFromUtf8("NoData");
@@ -28,7 +28,7 @@ public sealed partial class RaftNode
     private readonly List<SnapshotRequest> _snapshotRequests = [];
 
     /// <summary>The voters without data that this peer sends a snapshot of its applied state, although it does not lead. Empty on a leader.</summary>
-    private readonly HashSet<ulong> _passingTo = [];
+    private readonly HashSet<ulong> _peerSnapshotsTo = [];
 
     // ---- proposals
 
@@ -68,7 +68,7 @@ public sealed partial class RaftNode
         var refusal = CheckProposal(entry, requiredTerm);
         if (refusal != Refusal.None)
             return ProposeResult.Refused(refusal);
-        AppendOwn(entry, announceCommit);
+        AppendAsLeader(entry, announceCommit);
         _pendingProposals.Enqueue((entry.Index, EntryCache.SizeOf(entry)));
         _pendingProposalBytes += EntryCache.SizeOf(entry);
         return new ProposeResult(Refusal.None, entry.Index, entry.Term);
@@ -139,7 +139,7 @@ public sealed partial class RaftNode
 
     // ---- leader: sending
 
-    private void AppendOwn(Entry entry, bool announceCommit = true)
+    private void AppendAsLeader(Entry entry, bool announceCommit = true)
     {
         entry.Term = Term;
         entry.Index = LastIndex + 1;
@@ -170,39 +170,39 @@ public sealed partial class RaftNode
         {
             for (var i = 0; i < _progress.Count; i++)
             {
-                if (NextStep(_progress.GetValueAtIndex(i)) != FeedStep.Nothing)
+                if (NextStep(_progress.GetValueAtIndex(i)) != SendStep.Nothing)
                     return true;
             }
             return false;
         }
     }
 
-    private enum FeedStep
+    private enum SendStep
     {
         Nothing,
-        Nudge,
+        EmptyAppend,
         Append,
         ReadJournal,
         RequestSnapshot,
     }
 
     /// <summary>Returns what <paramref name="peer"/> needs now and may be sent.</summary>
-    private FeedStep NextStep(Progress peer)
+    private SendStep NextStep(Progress peer)
     {
         if (peer.Id == Id || peer.State == ReplicationState.Snapshot)
-            return FeedStep.Nothing;
-        var hasNews = peer.Next <= LastIndex || peer.State == ReplicationState.Probe || peer.ToldCommit < Math.Min(PublicCommit, _announceUpTo);
+            return SendStep.Nothing;
+        var hasNews = peer.Next <= LastIndex || peer.State == ReplicationState.Probe || peer.SentCommit < Math.Min(PublicCommit, _announceUpTo);
         var idle = peer.IsPaused || !hasNews;
-        if (idle && !peer.Nudge)
-            return FeedStep.Nothing;
+        if (idle && !peer.NeedsEmptyAppend)
+            return SendStep.Nothing;
         // A peer that does not respond would not receive a snapshot either. When it responds to a heartbeat, this is checked again.
         if (peer.Next <= TruncatedIndex)
-            return peer.RecentlyActive ? FeedStep.RequestSnapshot : FeedStep.Nothing;
+            return peer.RecentlyActive ? SendStep.RequestSnapshot : SendStep.Nothing;
         if (idle)
-            return FeedStep.Nudge;
+            return SendStep.EmptyAppend;
         if (peer.Next >= _log.FirstCachedIndex)
-            return FeedStep.Append;
-        return peer.CanRead ? FeedStep.ReadJournal : FeedStep.Nothing;
+            return SendStep.Append;
+        return peer.CanRead ? SendStep.ReadJournal : SendStep.Nothing;
     }
 
     /// <summary>Sends <paramref name="peer"/> everything that its window allows.</summary>
@@ -210,14 +210,14 @@ public sealed partial class RaftNode
     private bool SendAppends(Progress peer, ByteString round)
     {
         var hasSent = false;
-        for (var step = NextStep(peer); step != FeedStep.Nothing; step = NextStep(peer))
+        for (var step = NextStep(peer); step != SendStep.Nothing; step = NextStep(peer))
         {
-            hasSent |= step is FeedStep.Append or FeedStep.Nudge;
-            if (step == FeedStep.Append)
+            hasSent |= step is SendStep.Append or SendStep.EmptyAppend;
+            if (step == SendStep.Append)
                 SendAppend(peer, _log.Slice(peer.Next, LastIndex, _config.MaxMessageBytes), round);
-            else if (step == FeedStep.Nudge)
+            else if (step == SendStep.EmptyAppend)
                 SendAppend(peer, [], round);
-            else if (step == FeedStep.ReadJournal)
+            else if (step == SendStep.ReadJournal)
                 RequestOldEntries(peer);
             else
                 RequestSnapshot(peer);
@@ -239,7 +239,7 @@ public sealed partial class RaftNode
             Entries = { entries },
             Context = round,
         });
-        peer.ToldCommit = PublicCommit;
+        peer.SentCommit = PublicCommit;
         peer.Sent(previous + (ulong)entries.Count, entries.Sum(EntryCache.SizeOf));
     }
 
@@ -289,7 +289,7 @@ public sealed partial class RaftNode
     private void HandleHeartbeatResponse(Progress peer)
     {
         peer.HeartbeatAnswered(LastIndex);
-        TryHandOver(peer);
+        SendTimeoutNowIfCaughtUp(peer);
     }
 
     /// <summary>
@@ -312,7 +312,7 @@ public sealed partial class RaftNode
         if (!peer.Acknowledge(index))
             return;
         TryCommit();
-        TryHandOver(peer);
+        SendTimeoutNowIfCaughtUp(peer);
     }
 
     /// <summary>
@@ -410,9 +410,9 @@ public sealed partial class RaftNode
     /// </summary>
     public void ProvideSnapshot(ulong to, Snapshot snapshot)
     {
-        if (_passingTo.Contains(to))
+        if (_peerSnapshotsTo.Contains(to))
         {
-            PassOn(to, snapshot);
+            SendPeerSnapshot(to, snapshot);
             return;
         }
         if (!_progress.TryGetValue(to, out var peer) || peer.State != ReplicationState.Snapshot || peer.PendingSnapshot != 0)
@@ -433,7 +433,7 @@ public sealed partial class RaftNode
     /// </summary>
     public void ReportSnapshot(ulong to, bool delivered)
     {
-        _passingTo.Remove(to);
+        _peerSnapshotsTo.Remove(to);
         if (_progress.TryGetValue(to, out var peer) && peer.State == ReplicationState.Snapshot)
             peer.SnapshotDone(delivered);
     }
@@ -479,14 +479,15 @@ public sealed partial class RaftNode
     // A voter without data never votes, but its group may need its vote. A split creates a new replica on every store that has the parent region. On
     // some stores the new replica can be missing, because the parent's came by a snapshot or was removed. Then too few of the remaining voters may be
     // left to elect a leader, which would send the data. So a voter without data tells this to a candidate that asks for its vote. A candidate that
-    // knows no leader then sends it a snapshot of its applied state. That state is committed, so it is the same whichever peer sends it.
+    // knows no leader then sends it a snapshot of its applied state: a peer snapshot. That state is committed, so it is the same whichever
+    // peer sends it.
 
     private static bool IsFromEmptyVoter(Message message) =>
         message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && message.Context.Equals(_noData);
 
-    private static bool IsPassedOn(Message message) => message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_passedOn);
+    private static bool IsPeerSnapshot(Message message) => message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_peerSnapshot);
 
-    private void SayEmpty(Message request) => Send(new Message
+    private void ReplyNoData(Message request) => Send(new Message
     {
         MsgType = IsPreVote(request) ? MessageType.MsgRequestPreVoteResponse : MessageType.MsgRequestVoteResponse,
         To = request.From,
@@ -494,28 +495,28 @@ public sealed partial class RaftNode
         Context = _noData,
     });
 
-    private void PassOnTo(ulong voter)
+    private void RequestPeerSnapshot(ulong voter)
     {
-        if (LeaderId == 0 && _group.IsVoter(voter) && _log.PendingSnapshot is null && _passingTo.Add(voter))
+        if (LeaderId == 0 && _group.IsVoter(voter) && _log.PendingSnapshot is null && _peerSnapshotsTo.Add(voter))
             _snapshotRequests.Add(new SnapshotRequest(voter, TruncatedIndex));
     }
 
-    private void PassOn(ulong to, Snapshot snapshot)
+    private void SendPeerSnapshot(ulong to, Snapshot snapshot)
     {
         if (LeaderId != 0 || snapshot.Metadata.Index < TruncatedIndex)
         {
-            _passingTo.Remove(to);
+            _peerSnapshotsTo.Remove(to);
             return;
         }
         CheckIsApplied(to, snapshot);
-        Send(new Message { MsgType = MessageType.MsgSnapshot, To = to, Snapshot = snapshot, Context = _passedOn });
+        Send(new Message { MsgType = MessageType.MsgSnapshot, To = to, Snapshot = snapshot, Context = _peerSnapshot });
     }
 
     /// <summary>
     /// Takes a snapshot from a peer that does not lead. It says nothing about the leader. It needs no acknowledgement, because everything in it is
     /// committed already.
     /// </summary>
-    private void HandlePassedOn(Message message)
+    private void HandlePeerSnapshot(Message message)
     {
         var metadata = message.Snapshot.Metadata;
         var group = GroupConfig.From(metadata.ConfState);
@@ -557,11 +558,11 @@ public sealed partial class RaftNode
                 + $"An earlier change may have been skipped or applied twice");
         _group = next;
         if (IsLeader)
-            ReviewMembers();
+            OnMembersChanged();
         return ConfState;
     }
 
-    private void ReviewMembers()
+    private void OnMembersChanged()
     {
         foreach (var gone in _progress.Keys.Except(_group.Members).ToList())
             _progress.Remove(gone);
@@ -597,7 +598,7 @@ public sealed partial class RaftNode
     {
         if (!IsLeader || !_group.IsJoint || !_group.AutoLeave || _log.HasConfChange(AppliedIndex, LastIndex))
             return;
-        AppendOwn(new Entry { EntryType = EntryType.EntryConfChangeV2 });
+        AppendAsLeader(new Entry { EntryType = EntryType.EntryConfChangeV2 });
     }
 
     // ---- recovery from the loss of a majority

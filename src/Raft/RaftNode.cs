@@ -147,14 +147,14 @@ public sealed partial class RaftNode
             throw new ArgumentException($"{_config.Name} received a message for peer {message.To}", nameof(message));
         if (_group.Ignored.Contains(message.From))
             return;
-        if (IsPassedOn(message))
+        if (IsPeerSnapshot(message))
         {
-            HandlePassedOn(message);
+            HandlePeerSnapshot(message);
             return;
         }
         if (IsFromEmptyVoter(message))
         {
-            PassOnTo(message.From);
+            RequestPeerSnapshot(message.From);
             return;
         }
         if (!AdmitTerm(message, now))
@@ -191,12 +191,12 @@ public sealed partial class RaftNode
         {
             Report(RaftEventKind.VoteRefused, reason, message);
             if (_group.IsEmpty)
-                SayEmpty(message);
+                ReplyNoData(message);
             return false;
         }
         if (message.Term > Term)
         {
-            if (!LeavesTermAlone(message))
+            if (!KeepsReceiversTerm(message))
                 BecomeFollower(message.Term, IsFromLeader(message) ? message.From : 0, "another peer has a higher term", message);
             return true;
         }
@@ -215,7 +215,7 @@ public sealed partial class RaftNode
         _config.OnEvent?.Invoke(new RaftEvent(kind, reason, SoftState, message?.From ?? peerId, message));
 
     /// <summary>Returns whether the receiver keeps its own term. A pre-vote only asks about a term that no peer has entered yet.</summary>
-    private static bool LeavesTermAlone(Message message) =>
+    private static bool KeepsReceiversTerm(Message message) =>
         message.MsgType == MessageType.MsgRequestPreVote || (message.MsgType == MessageType.MsgRequestPreVoteResponse && !message.Reject);
 
     private static bool IsVoteRequest(Message message) => message.MsgType is MessageType.MsgRequestVote or MessageType.MsgRequestPreVote;
@@ -260,7 +260,7 @@ public sealed partial class RaftNode
         _log.FirstConfChange(_durableCommit, CommittedIndex) is var change and not 0 ? change - 1 : CommittedIndex;
 
     /// <summary>Last index that may be applied now.</summary>
-    private ulong Applicable => Math.Min(PublicCommit, DurableIndex);
+    private ulong ApplicableIndex => Math.Min(PublicCommit, DurableIndex);
 
     /// <summary>Returns everything that has accumulated. May be called while a write is in flight; the Ready then asks for no other write.</summary>
     public Ready TakeReady(TimeSpan now)
@@ -343,7 +343,7 @@ public sealed partial class RaftNode
     /// </summary>
     private bool DependsOnWrite(Message message)
     {
-        if (LeavesTermAlone(message))
+        if (KeepsReceiversTerm(message))
             return false;
         if (message.Term > _durableTerm)
             return true;
@@ -387,7 +387,7 @@ public sealed partial class RaftNode
     // ---- committed entries
 
     private bool CanHandOut =>
-        _log.HandedOut < Applicable
+        _log.HandedOut < ApplicableIndex
         && (_applying.Count == 0 || _applyingBytes < _config.MaxApplyingBytes)
         && (_log.HandedOut + 1 >= _log.FirstCachedIndex || _applyRead is null || _readToApply.Count > 0);
 
@@ -399,11 +399,11 @@ public sealed partial class RaftNode
         var budget = _config.MaxApplyingBytes - _applyingBytes;
         if (_readToApply.Count == 0 && first < _log.FirstCachedIndex)
         {
-            _applyRead = new LogRead(Id, first, Math.Min(Applicable, _log.FirstCachedIndex - 1), budget);
+            _applyRead = new LogRead(Id, first, Math.Min(ApplicableIndex, _log.FirstCachedIndex - 1), budget);
             _logReads.Add(_applyRead.Value);
             return [];
         }
-        var entries = _readToApply.Count > 0 ? _readToApply : _log.Slice(first, Applicable, budget);
+        var entries = _readToApply.Count > 0 ? _readToApply : _log.Slice(first, ApplicableIndex, budget);
         _readToApply = [];
         _log.HandOutTo(entries[^1].Index);
         var bytes = entries.Sum(EntryCache.SizeOf);
@@ -423,7 +423,7 @@ public sealed partial class RaftNode
         for (var i = 0; i < entries.Count; i++)
         {
             Invariant.Check(
-                entries[i].Index == read.FirstIndex + (ulong)i && entries[i].Index <= Applicable
+                entries[i].Index == read.FirstIndex + (ulong)i && entries[i].Index <= ApplicableIndex
                     && _log.Matches(entries[i].Index, entries[i].Term),
                 $"the journal returned entry {entries[i].Index} of term {entries[i].Term}, but the log has entry "
                     + $"{read.FirstIndex + (ulong)i} of term {_log.TermAt(read.FirstIndex + (ulong)i)} there ({_config.Name})");

@@ -80,12 +80,12 @@ public class ProgressTests
         var peer = Replicating();
         peer.Sent(11, 1);
         peer.HeartbeatAnswered(lastIndex: 11);
-        Assert.False(peer.Nudge);
+        Assert.False(peer.NeedsEmptyAppend);
         peer.HeartbeatAnswered(lastIndex: 11);
-        Assert.True(peer.Nudge);
+        Assert.True(peer.NeedsEmptyAppend);
         peer.Acknowledge(11);
         peer.HeartbeatAnswered(lastIndex: 11);
-        Assert.False(peer.Nudge);
+        Assert.False(peer.NeedsEmptyAppend);
     }
 
     [Fact]
