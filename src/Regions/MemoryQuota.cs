@@ -11,9 +11,9 @@ internal sealed class MemoryQuota(long limitBytes)
     {
         if (Interlocked.Add(ref _bytes, bytes) <= limitBytes)
             return true;
-        Give(bytes);
+        Release(bytes);
         return false;
     }
 
-    public void Give(long bytes) => Interlocked.Add(ref _bytes, -bytes);
+    public void Release(long bytes) => Interlocked.Add(ref _bytes, -bytes);
 }

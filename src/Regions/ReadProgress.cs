@@ -75,7 +75,7 @@ internal sealed class ReadProgress(MetaPeer self)
     }
 
     /// <returns>The region, and what other stores are told of its leader; null if the peer does not lead.</returns>
-    public (Region Region, LeaderInfo Leader)? Leads()
+    public (Region Region, LeaderInfo Leader)? AsLeader()
     {
         lock (_gate)
         {

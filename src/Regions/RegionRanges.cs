@@ -73,7 +73,7 @@ internal sealed class RegionRanges
     /// <param name="left">The parent region as the split left it; null if it is not known.</param>
     /// <param name="merged">Regions that were merged into the parent.</param>
     /// <returns>The new regions that overlap no other region. They own their ranges now.</returns>
-    public IReadOnlyList<Region> OwnFree(Region? left, IEnumerable<Region> parts, params IEnumerable<ulong> merged)
+    public IReadOnlyList<Region> OwnIfFree(Region? left, IEnumerable<Region> parts, params IEnumerable<ulong> merged)
     {
         lock (_gate)
         {

@@ -169,7 +169,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// True if a <see cref="WriteRequest"/> may write keys of this kind. The request then reads a snapshot in which everything proposed before it is
     /// applied.
     /// </summary>
-    public abstract bool MeetsBlindWrites { get; }
+    public abstract bool MayConflictWithBlindWrites { get; }
 
     /// <summary>True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are in memory.</summary>
     public virtual bool IsQuick => Keys.Count is > 0 and <= QuickKeys;
@@ -209,13 +209,13 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next request that waits for the
     /// lock is woken.
     /// </summary>
-    public virtual bool IsToComeAgain => false;
+    public virtual bool ClientWillRetry => false;
 
     /// <summary>
     /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait for locks on these keys stop
     /// waiting.
     /// </summary>
-    public virtual ulong GivesUpFor => 0;
+    public virtual ulong ReleasingStartTs => 0;
 
     /// <summary>False if the request only deletes data or releases locks. Such requests are accepted even if the disk is full.</summary>
     public virtual bool AddsData => true;
@@ -267,7 +267,7 @@ internal abstract record LatchedStep
 
     /// <summary>Begins a flashback, during which the region accepts only the flashback's own requests, or ends it.</summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 ends it.</param>
-    internal sealed record Guard(ulong StartTs) : LatchedStep;
+    internal sealed record SetFlashback(ulong StartTs) : LatchedStep;
 
     /// <summary>Waits for the lock of another transaction. The request decides again when the lock is released.</summary>
     /// <param name="StartTs">The start timestamp of the transaction that waits.</param>

@@ -32,12 +32,12 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     /// <param name="Keys">The kind of keys in the request.</param>
     /// <param name="Check">Returns why the request is invalid, independently of its region; null if it is valid.</param>
     /// <param name="Create">Creates the request after the check. Returns the request, or the reason why it is invalid nevertheless.</param>
-    private sealed record Served(
+    private sealed record Handler(
         Type Message, KeyKind Keys, Func<IRegionRequest, APIVersion, string?> Check,
         Func<IRegionRequest, Arrival, (RegionRequest? Request, string? Refusal)> Create);
 
     /// <summary>All requests that a region serves.</summary>
-    private static readonly FrozenDictionary<Type, Served> _all = ((Served[])
+    private static readonly FrozenDictionary<Type, Handler> _all = ((Handler[])
     [
         Raw<RawGetRequest>((m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
             (m, at) => new RawGet(m, at.Deadline, at.Scope)),
@@ -94,21 +94,21 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         Of<ReadIndexRequest>(KeyKind.Unknown, (_, _) => null, (m, at) => new ReadIndex(m, at.Deadline, at.Scope)),
     ]).ToFrozenDictionary(served => served.Message);
 
-    private static Served Of<T>(KeyKind keys, Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Of<T>(KeyKind keys, Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
         new(typeof(T), keys, (message, mode) => check((T)message, mode), (message, at) => (create((T)message, at), null));
 
-    private static Served Raw<T>(Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Raw<T>(Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
         Of(KeyKind.Raw, (message, mode) => RawKeys.CheckMode(message.Context, mode) ?? check(message, mode), create);
 
-    private static Served Txn<T>(Func<T, TxnKeys, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Txn<T>(Func<T, TxnKeys, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
         Of(KeyKind.Transactional, (message, mode) => new TxnKeys(message.Context, mode) is var keys && keys.CheckMode() is { } refusal
             ? refusal : check(message, keys), create);
 
     /// <summary>Transaction commands are checked when they are created.</summary>
-    private static Served Command(Type message) => new(
+    private static Handler Command(Type message) => new(
         message, KeyKind.Transactional, (m, mode) => new TxnKeys(m.Context, mode).CheckMode(), (m, at) =>
         {
             var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);

@@ -49,7 +49,7 @@ internal sealed class TestRegion
                 HighestReadTs = Math.Max(reads, command.ReadTs);
             var decision = Decide(command);
             Apply(command, WritesOf(decision));
-            if (decision is TxnDecision.Guard guard)
+            if (decision is TxnDecision.SetFlashback guard)
                 (_region, decision) = (RegionState.WithFlashback(_region, guard.StartTs), guard.Then);
             if (decision is not TxnDecision.Next next || steps == maxSteps)
                 return (decision, steps, null);
@@ -79,7 +79,7 @@ internal sealed class TestRegion
         TxnDecision decision;
         using (var reader = Read(locks))
             decision = command.Decide(reader, _region);
-        return decision is TxnDecision.AboveReads decided ? decided.ChooseCommitTs(HighestReadTs) : decision;
+        return decision is TxnDecision.CommitAboveReads decided ? decided.ChooseCommitTs(HighestReadTs) : decision;
     }
 
     private static TxnWrites? WritesOf(TxnDecision decision) => decision switch

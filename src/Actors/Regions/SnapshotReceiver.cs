@@ -54,7 +54,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
             case SnapshotChunkResponse response when _pull!.IsFor(response):
                 OnChunk(response);
                 break;
-            case ReceiveTimeout when _pull!.Silence() is { } silence:
+            case ReceiveTimeout when _pull!.CountTimeout() is { } silence:
                 Fail(silence);
                 break;
             case ReceiveTimeout or PauseEnded:

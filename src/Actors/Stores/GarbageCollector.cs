@@ -142,7 +142,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
 
         var (from, safePoint, deadline) = (walk.From, walk.SafePoint, walk.AskedAt + PagePatience);
         var scope = new RequestScope(new PageResponder(Self, walk), _services.ApiVersion, int.MaxValue, new RegionLog(_log));
-        peer.Tell(new PeerMessage.SubmitOwn(context =>
+        peer.Tell(new PeerMessage.SubmitInternal(context =>
         {
             var request = new GCRequest { Context = context, SafePoint = safePoint, OnePage = true, StartKey = from };
             return new TxnRequest(request, new CollectGarbage(request), deadline, scope);

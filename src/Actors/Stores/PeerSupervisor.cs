@@ -383,7 +383,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         var (engine, storeId) = (_services.Engines.Data, _services.StoreId);
         _slowWorker.Tell(new SlowWorker.Run(
-            $"reading the state of region {regionId}", () => PeerStates.OfFailed(engine, storeId, regionId, known)));
+            $"reading the state of region {regionId}", () => PeerStates.ReadFailedPeer(engine, storeId, regionId, known)));
     }
 
     void IStoreHost<IActorRef>.RestartLater(PeerStart start, TimeSpan backoff) =>

@@ -54,7 +54,7 @@ internal sealed partial class Store
     protected override void OnSafeTs(StoreRaftBatch batch)
     {
         if (batch.WantsSafeTs)
-            _safeTimestamps.Want(_services.Clock.Now);
+            _safeTimestamps.NoteDemand(_services.Clock.Now);
         if (batch.CheckLeader is { } request)
             _services.Links.GetValueOrDefault(batch.Header.FromStoreId)?.Tell(_safeTimestamps.Answer(request));
         if (batch.LeadersChecked is { } response)

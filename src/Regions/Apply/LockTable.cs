@@ -22,7 +22,7 @@ internal sealed class LockTable
     /// True if the lock column family holds a row that is not a lock. That happens in API mode v1, where raw keys may be written there. The table is
     /// then incomplete.
     /// </summary>
-    public bool HasOthers { get; private set; }
+    public bool HasForeignRows { get; private set; }
 
     public int Count => _startTs.Count;
 
@@ -38,11 +38,11 @@ internal sealed class LockTable
     }
 
     /// <summary>Returns whether the key is known to have no lock.</summary>
-    public bool Lacks(ByteString key) => !HasOthers && !_startTs.ContainsKey(key);
+    public bool Lacks(ByteString key) => !HasForeignRows && !_startTs.ContainsKey(key);
 
     public void Put(ByteString key, ReadOnlySpan<byte> stored)
     {
-        if (HasOthers)
+        if (HasForeignRows)
             return;
         Delete(key);
         try
@@ -55,7 +55,7 @@ internal sealed class LockTable
         }
         catch (CorruptionException)
         {
-            HasOthers = true;
+            HasForeignRows = true;
         }
     }
 
@@ -71,7 +71,7 @@ internal sealed class LockTable
         DeleteAll(key => KeyRanges.Compare(key, startKey) >= 0 && (endKey.IsEmpty || KeyRanges.Compare(key, endKey) < 0));
 
     /// <summary>Removes the locks outside the region's new range after a split.</summary>
-    public void Keep(Region region) => DeleteAll(key => !KeyRanges.Contains(region, key));
+    public void RemoveOutside(Region region) => DeleteAll(key => !KeyRanges.Contains(region, key));
 
     private void DeleteAll(Func<ByteString, bool> isGone)
     {

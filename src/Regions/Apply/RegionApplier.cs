@@ -52,7 +52,7 @@ internal sealed partial class RegionApplier(
     public bool NeedsLocks => _hasPutLocks && Locks is null;
 
     /// <summary>The number of locks; null if it is not known.</summary>
-    public int? LockCount => Locks is { HasOthers: false } locks ? locks.Count : null;
+    public int? LockCount => Locks is { HasForeignRows: false } locks ? locks.Count : null;
 
     public WrittenTotals Written { get; private set; }
 
@@ -298,7 +298,7 @@ internal sealed partial class RegionApplier(
         }
 
         Region = regions[derivedAt];
-        Locks?.Keep(Region);
+        Locks?.RemoveOutside(Region);
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
         effects.Add(new ApplyEffect.Split(index, Region, regions, created));
     }

@@ -127,7 +127,7 @@ internal sealed partial class Peer
     {
         Scheduler.ProposeMemoryLocks();
         var refusal = _raft.TransferLeader(request.To.Id);
-        Reply(request, refusal == Refusal.None ? null : Refused(refusal, 0));
+        Reply(request, refusal == Refusal.None ? null : ErrorOf(refusal, 0));
     }
 
     /// <summary>

@@ -39,7 +39,7 @@ internal sealed partial class Peer
         if (IsFromStalePeer(message))
         {
             if (message.Message is null or { MsgType: MessageType.MsgRequestVote or MessageType.MsgRequestPreVote })
-                Out.Messages.Add(TellGone(message));
+                Out.Messages.Add(TombstoneReply(message));
             return;
         }
 
@@ -77,7 +77,7 @@ internal sealed partial class Peer
     /// uninitialised peer knows no members, and stops. That is safe: it has never voted, its promises to a leader have expired, and its journal keeps
     /// its term in case a message creates it again.
     /// </summary>
-    private void NoticeSilence()
+    private void CheckLeaderSilence()
     {
         if ((IsInitialized && Self.Role != PeerRole.Learner) || ++_ticksWithoutLeader < 4 * _config.Raft.ElectionTimeoutTicks)
             return;
@@ -110,7 +110,7 @@ internal sealed partial class Peer
         IsInitialized && message.RegionEpoch is { } epoch && RegionState.IsOlder(epoch, Region.RegionEpoch)
         && RegionState.FindPeer(Region, message.FromPeer.Id) is null;
 
-    private RaftMessage TellGone(RaftMessage message) => new()
+    private RaftMessage TombstoneReply(RaftMessage message) => new()
     {
         RegionId = Region.Id,
         FromPeer = Self,

@@ -103,7 +103,7 @@ internal sealed partial class Peer
                     return;
                 }
 
-                Count(write);
+                AddPending(write);
                 if (!Scheduler.WaitsForLatch(write))
                     AddToBatch(write, write.Mutations, write.Bytes);
                 break;
@@ -120,7 +120,7 @@ internal sealed partial class Peer
                     return;
                 }
 
-                Count(meta);
+                AddPending(meta);
                 Propose([meta], new RaftCmdRequest { MetaCommand = meta.Command }, meta.Bytes);
                 break;
             case SplitRequest split:
@@ -207,13 +207,13 @@ internal sealed partial class Peer
         return null;
     }
 
-    private void Count(RegionRequest write)
+    private void AddPending(RegionRequest write)
     {
         _pendingWrites++;
         _pendingWriteBytes += BytesOf(write);
     }
 
-    private void Uncount(RegionRequest write)
+    private void RemovePending(RegionRequest write)
     {
         _pendingWrites--;
         _pendingWriteBytes -= BytesOf(write);
@@ -319,13 +319,13 @@ internal sealed partial class Peer
         if (!result.Accepted)
         {
             foreach (var request in requests)
-                Settle(request, Refused(result.Refusal, bytes));
+                Settle(request, ErrorOf(result.Refusal, bytes));
             return;
         }
 
         ReportProposalsGoneFromLog(result.Index);
-        var isSure = _raft.HasAppliedInTerm && AppliedIndex >= _lastAdminIndex;
-        _proposals.AddLast(new Proposal(result.Index, result.Term, requests, EndsEarly: isSure));
+        var cannotBeRefused = _raft.HasAppliedInTerm && AppliedIndex >= _lastAdminIndex;
+        _proposals.AddLast(new Proposal(result.Index, result.Term, requests, EndsEarly: cannotBeRefused));
         foreach (var request in requests)
             request.MinAppliedIndex = result.Index;
     }
@@ -346,7 +346,7 @@ internal sealed partial class Peer
     }
 
     /// <summary>Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no effect.</summary>
-    private Error Refused(Refusal refusal, long bytes) => refusal switch
+    private Error ErrorOf(Refusal refusal, long bytes) => refusal switch
     {
         Refusal.NoLeader or Refusal.NotLeader => NotLeader(),
         Refusal.TooMuchInFlight => Busy($"region {Region.Id} has too many bytes of proposals that are not applied yet"),
@@ -410,7 +410,7 @@ internal sealed partial class Peer
     private void Settle(Proposal proposal, Error? error, object? result = null)
     {
         foreach (var write in proposal.Answered)
-            Uncount(write);
+            RemovePending(write);
         foreach (var request in proposal.Requests)
             Settle(request, error, result);
     }
@@ -421,7 +421,7 @@ internal sealed partial class Peer
         switch (request)
         {
             case WriteRequest or MetaWriteRequest:
-                Uncount(request);
+                RemovePending(request);
                 break;
             case LatchedRequest latched:
                 Scheduler.EndStep(latched, error);
@@ -448,7 +448,7 @@ internal sealed partial class Peer
         ClearBatch();
         requests.AddRange(Scheduler.StepDown(_proposals.SelectMany(p => p.Requests).ToHashSet()));
         foreach (var write in requests.OfType<WriteRequest>())
-            Uncount(write);
+            RemovePending(write);
         return requests;
     }
 

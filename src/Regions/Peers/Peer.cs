@@ -163,13 +163,13 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         Scheduler.Tick(now);
         ReportLostProposals();
         Reads.ResendReadIndexRequests();
-        NoticeSilence();
+        CheckLeaderSilence();
         ContinueHandOver();
         if (IsLeader)
         {
             LeaveJointConfiguration();
             Recover();
-            Scheduler.ProposeLastingLocks();
+            Scheduler.ProposeLongLivedLocks();
             ProposeCompaction(isIdle: ++_ticksSinceIdleCompaction >= _config.IdleCompactionTicks);
         }
 
@@ -462,7 +462,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     void IReplicatedRegion.Read(LatchedRequest request)
     {
         request.MinAppliedIndex = 0;
-        if (request.MeetsBlindWrites)
+        if (request.MayConflictWithBlindWrites)
         {
             ProposeOpenBatch();
             request.MinAppliedIndex = _raft.LastIndex;
@@ -491,7 +491,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     void IReplicatedRegion.Propose(RegionRequest request, RaftCmdRequest command, ulong term) =>
         Propose([request], command, requiredTerm: term);
 
-    Error IReplicatedRegion.ErrorOf(Refusal refusal) => Refused(refusal, 0);
+    Error IReplicatedRegion.ErrorOf(Refusal refusal) => ErrorOf(refusal, 0);
 
     void IReplicatedRegion.Reply(RegionRequest request, Error? error, object? result) => Reply(request, error, result);
 }

@@ -25,7 +25,7 @@ internal static class PeerMessage
 
     /// <summary>A request that this node makes by itself, without knowing the region's epoch.</summary>
     /// <param name="Build">Builds the request from a context with the current epoch; called on the peer's thread.</param>
-    public sealed record SubmitOwn(Func<Context, RegionRequest> Build);
+    public sealed record SubmitInternal(Func<Context, RegionRequest> Build);
 
     /// <summary>Tells the peer that its store has reached the tick that the peer has asked for.</summary>
     public sealed class Tick

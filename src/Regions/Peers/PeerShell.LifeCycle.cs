@@ -169,7 +169,7 @@ internal sealed partial class PeerShell
     /// <summary>
     /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then installs the rows. The record
     /// is certainly durable. A store that opens finds only durable records, and a failed peer's record is synced before the peer starts again
-    /// (<see cref="PeerStates.OfFailed"/>).
+    /// (<see cref="PeerStates.ReadFailedPeer"/>).
     /// </summary>
     private void FinishInterruptedInstall()
     {

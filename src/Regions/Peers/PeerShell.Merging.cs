@@ -22,7 +22,7 @@ internal sealed partial class PeerShell
         _host.RunSlow("reading the target of a merge", () => new MergeTargetRead(request, engine.ReadRegionState(targetId)));
     }
 
-    private void NoteMerge(ApplyEffect effect)
+    private void ReportMergeEvent(ApplyEffect effect)
     {
         switch (effect)
         {

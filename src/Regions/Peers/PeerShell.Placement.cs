@@ -35,7 +35,7 @@ internal sealed partial class PeerShell
     /// <summary>
     /// Sends a heartbeat to PD if it is due. All leaders of a store are due at about the same time, so that few messages carry their heartbeats.
     /// </summary>
-    private void BeatIfDue(TimeSpan now)
+    private void SendHeartbeatIfDue(TimeSpan now)
     {
         var interval = _host.Settings.RegionHeartbeatInterval;
         if (now.Ticks / interval.Ticks == _lastReport.Ticks / interval.Ticks && !HasCaughtUp())
@@ -61,7 +61,7 @@ internal sealed partial class PeerShell
         Term = _peer.Term,
         PendingPeerIds = { _peer.PendingPeers.Select(p => p.Id) },
         // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one that it knows.
-        Statistics = _size.IsKnown ? SizeOnly() : null,
+        Statistics = _size.IsKnown ? SizeStatistics() : null,
     };
 
     /// <summary>Returns whether a peer that was last reported as pending has caught up. PD may be waiting for that.</summary>
@@ -69,19 +69,19 @@ internal sealed partial class PeerShell
         _reportedPending.Count > 0 && _peer.PendingPeers is var pending && _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
 
     /// <summary>Carries out a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.</summary>
-    private void TakeStep(RegionHeartbeatResponse response)
+    private void RunPdStep(RegionHeartbeatResponse response)
     {
         if (response.Header?.Error is not null || response.Header?.ClusterId != _host.ClusterId)
             return;
         var context = new Context { RegionId = _start.RegionId, RegionEpoch = response.RegionEpoch, Peer = response.TargetPeer };
         if (response.TransferLeader?.Peer is { } to)
-            _peer.Submit(new PlacedTransfer(context, to, _host.Events), _host.Now);
+            _peer.Submit(new PdTransferLeaderRequest(context, to, _host.Events), _host.Now);
         else if (response.ChangePeerV2 is { } changes)
-            _peer.Submit(new PlacedChange(context, changes, _host.Events), _host.Now);
+            _peer.Submit(new PdChangePeersRequest(context, changes, _host.Events), _host.Now);
         else if (response.SplitRegion is { } split)
-            _peer.Submit(new PlacedSplit(context, split.Keys, _host.Events), _host.Now);
+            _peer.Submit(new PdSplitRequest(context, split.Keys, _host.Events), _host.Now);
         else if (response.Merge?.Target is { } target)
-            _peer.Submit(new PlacedMerge(context, target, _host.Events), _host.Now);
+            _peer.Submit(new PdMergeRequest(context, target, _host.Events), _host.Now);
     }
 
     private void OnRoleChange()
@@ -141,7 +141,7 @@ internal sealed partial class PeerShell
                 OnSplitIds(response);
                 return true;
             case RegionHeartbeatResponse response:
-                TakeStep(response);
+                RunPdStep(response);
                 return true;
             case PeerMessage.ReportToPd:
                 ReportToPd();

@@ -84,7 +84,7 @@ internal sealed partial class PeerShell
     private void ReportSize()
     {
         if (_isAsleep)
-            TellSlept();
+            ReportHibernation();
         else
             SendHeartbeat(_host.Now);
     }
@@ -102,7 +102,7 @@ internal sealed partial class PeerShell
     private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)
     {
         _host.Events.SplitRequested(_start.RegionId, _start.Self.Id, keys.Count + 1, why);
-        _peer.Submit(new OwnSplit(ContextOfNow(), keys, reason, _host.Events), _host.Now);
+        _peer.Submit(new AutoSplitRequest(CurrentContext(), keys, reason, _host.Events), _host.Now);
     }
 
     /// <summary>Returns the region's size, and its load since the last heartbeat that contained it.</summary>
@@ -110,7 +110,7 @@ internal sealed partial class PeerShell
     {
         var totals = _load.Totals;
         var load = totals - _reportedLoad;
-        var statistics = SizeOnly();
+        var statistics = SizeStatistics();
         statistics.WrittenBytes = (ulong)load.WrittenBytes;
         statistics.WrittenKeys = (ulong)load.WrittenRows;
         statistics.ReadBytes = (ulong)load.ReadBytes;
@@ -122,5 +122,5 @@ internal sealed partial class PeerShell
         return statistics;
     }
 
-    private RegionStatistics SizeOnly() => new() { ApproximateSize = (ulong)_size.Size.Bytes, ApproximateKeys = (ulong)_size.Size.Rows };
+    private RegionStatistics SizeStatistics() => new() { ApproximateSize = (ulong)_size.Size.Bytes, ApproximateKeys = (ulong)_size.Size.Rows };
 }

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>Gets from PD what transactions need: a timestamp above all earlier reads, and the detection of deadlocks across regions.</summary>
 internal sealed partial class PeerShell
 {
-    private static readonly TimeSpan TimestampPatience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan TimestampTimeout = TimeSpan.FromSeconds(1);
 
     // PD's answer repeats how many timestamps were requested. Successive requests ask for different numbers, so that a late answer is not mistaken
     // for the expected one.
@@ -29,12 +29,12 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Asks PD for a timestamp, unless a request is already under way. If no answer comes within <see cref="TimestampPatience"/>, the next call asks
+    /// Asks PD for a timestamp, unless a request is already under way. If no answer comes within <see cref="TimestampTimeout"/>, the next call asks
     /// again.
     /// </summary>
     private void AskForTimestamp()
     {
-        if (_timestampAskedAt is { } asked && _host.Now - asked < TimestampPatience)
+        if (_timestampAskedAt is { } asked && _host.Now - asked < TimestampTimeout)
             return;
         _timestampAskedAt = _host.Now;
         _timestampsAsked = _timestampsAsked % DistinctCounts + 1;

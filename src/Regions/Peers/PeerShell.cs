@@ -184,8 +184,8 @@ internal sealed partial class PeerShell
                 foreach (var request in submit.Requests)
                     _peer.Submit(request, now);
                 break;
-            case PeerMessage.SubmitOwn own:
-                _peer.Submit(own.Build(ContextOfNow()), _host.Now);
+            case PeerMessage.SubmitInternal own:
+                _peer.Submit(own.Build(CurrentContext()), _host.Now);
                 break;
             case RaftMessage raft:
                 _peer.Step(raft, _host.Now);
@@ -199,7 +199,7 @@ internal sealed partial class PeerShell
                 CountWritten(applied.Written);
                 MeasureIfDue();
                 foreach (var effect in applied.Effects)
-                    NoteMerge(effect);
+                    ReportMergeEvent(effect);
                 OfferSnapshots();
                 break;
             case PeerMessage.Tick:
@@ -248,7 +248,7 @@ internal sealed partial class PeerShell
         return true;
     }
 
-    private Context ContextOfNow() => new() { RegionId = _start.RegionId, RegionEpoch = _peer.Region.RegionEpoch, Peer = _peer.Self };
+    private Context CurrentContext() => new() { RegionId = _start.RegionId, RegionEpoch = _peer.Region.RegionEpoch, Peer = _peer.Self };
 
     /// <summary>Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends its heartbeats to PD.</summary>
     private void ReportSleep()
@@ -264,10 +264,10 @@ internal sealed partial class PeerShell
 
         if (_peer.IsLeader && HasCaughtUp())
             SendHeartbeat(_host.Now);
-        TellSlept();
+        ReportHibernation();
     }
 
-    private void TellSlept()
+    private void ReportHibernation()
     {
         var others = _peer.Region.Peers.Where(p => p.Id != _peer.Self.Id).Select(p => p.StoreId);
         _host.Slept(new Hibernation(_start.RegionId, [.. others], _peer.Leader?.StoreId ?? 0, _peer.IsLeader ? MakeHeartbeat() : null)
@@ -462,7 +462,7 @@ internal sealed partial class PeerShell
                 continue;
             }
 
-            _peer.Scheduler.NotDecided(request, $"region {_start.RegionId} could not be read: {failure.Message}");
+            _peer.Scheduler.DecisionFailed(request, $"region {_start.RegionId} could not be read: {failure.Message}");
             if (DiskErrors.IsOfThisStore(failure))
                 broken = failure;
         }
@@ -481,7 +481,7 @@ internal sealed partial class PeerShell
         ReportHandOver();
         if (_peer.IsLeader)
         {
-            BeatIfDue(now);
+            SendHeartbeatIfDue(now);
             SplitByLoad(now);
             MeasureIfDue();
         }

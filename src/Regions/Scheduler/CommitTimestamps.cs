@@ -22,7 +22,7 @@ internal sealed class CommitTimestamps(PeerConfig config)
 
     /// <returns>The highest timestamp at which the region was ever read; null if a new timestamp from PD is needed to know it.</returns>
     public ulong? HighestReadTs(ulong term, TimeSpan now) =>
-        _termOfKnownReads == term && _highestReadTs <= Ahead(_issued.Timestamp, now - _issued.At) ? _highestReadTs : null;
+        _termOfKnownReads == term && _highestReadTs <= ReadTsLimit(_issued.Timestamp, now - _issued.At) ? _highestReadTs : null;
 
     /// <returns>What the leader knows of write records; null until PD has issued a timestamp for the term.</returns>
     public KnownWrites? KnownWritesIn(ulong term) => _termOfKnownReads == term ? _knownWrites : null;
@@ -31,7 +31,7 @@ internal sealed class CommitTimestamps(PeerConfig config)
     public void Issued(ulong term, ulong timestamp, TimeSpan now)
     {
         if (_termOfKnownReads != term)
-            _knownWrites = new KnownWrites(config.ProposedWrites, Ahead(timestamp, TimeSpan.Zero) + 1);
+            _knownWrites = new KnownWrites(config.ProposedWrites, ReadTsLimit(timestamp, TimeSpan.Zero) + 1);
         _termOfKnownReads = term;
         _issued = (timestamp, now);
         _highestReadTs = Math.Max(_highestReadTs, timestamp);
@@ -41,7 +41,7 @@ internal sealed class CommitTimestamps(PeerConfig config)
     /// The highest read timestamp above which this peer still chooses commit timestamps, when <paramref name="passed"/> has gone by since PD issued
     /// <paramref name="timestamp"/>.
     /// </returns>
-    private ulong Ahead(ulong timestamp, TimeSpan passed) =>
+    private ulong ReadTsLimit(ulong timestamp, TimeSpan passed) =>
         timestamp + (ulong)TimestampLayout.Compose((long)(passed + config.MaxReadAhead).TotalMilliseconds, 0);
 
     /// <param name="timestamp">The timestamp of a read. 2^64-1 stands for the latest version and is ignored.</param>

@@ -14,7 +14,7 @@ internal sealed class Latches<T>
     private readonly Dictionary<T, Holder> _holders = new(ReferenceEqualityComparer.Instance);
     private readonly List<Holder> _rangeHolders = [];
 
-    public bool Any => _holders.Count > 0;
+    public bool HasHolders => _holders.Count > 0;
 
     public bool IsHeld(ByteString key) => _queues.ContainsKey(key);
 

@@ -31,7 +31,7 @@ internal sealed class LockWaits
 
     /// <summary>Notes that the transaction with the start timestamp <paramref name="lockTs"/> now holds the lock on the key.</summary>
     /// <returns>All waits for the key, the oldest transaction first; empty if they were known to wait for this transaction.</returns>
-    public IReadOnlyList<LockWait> HandOver(ByteString key, ulong lockTs)
+    public IReadOnlyList<LockWait> ChangeOwner(ByteString key, ulong lockTs)
     {
         if (!_byKey.TryGetValue(key, out var queue) || queue.All(w => w.LockTs == lockTs))
             return [];

@@ -27,7 +27,7 @@ internal sealed class MemoryLocks(PeerConfig config)
     private long _bytes;
 
     /// <summary>The locks that were in memory at the last check for long-lasting locks.</summary>
-    private ImmutableDictionary<ByteString, LockRecord> _lasting = _noLocks;
+    private ImmutableDictionary<ByteString, LockRecord> _atLastCheck = _noLocks;
     private int _ticksSinceCheck;
 
     public bool IsEmpty => _locks.IsEmpty;
@@ -86,7 +86,7 @@ internal sealed class MemoryLocks(PeerConfig config)
                 continue;
             var bytes = BytesOf(key, held);
             _bytes -= bytes;
-            config.LockMemory.Give(bytes);
+            config.LockMemory.Release(bytes);
             _locks = _locks.Remove(key);
         }
     }
@@ -97,12 +97,12 @@ internal sealed class MemoryLocks(PeerConfig config)
 
     public void Clear(ulong term)
     {
-        config.LockMemory.Give(_bytes);
-        (_locks, _lasting, _bytes, _term) = (_noLocks, _noLocks, 0, term);
+        config.LockMemory.Release(_bytes);
+        (_locks, _atLastCheck, _bytes, _term) = (_noLocks, _noLocks, 0, term);
     }
 
     /// <summary>Counts a tick.</summary>
-    /// <returns>True if <see cref="TakeLasting"/> is to be called.</returns>
+    /// <returns>True if <see cref="TakeLongLived"/> is to be called.</returns>
     public bool Tick()
     {
         if (_locks.IsEmpty || ++_ticksSinceCheck < config.LastingLockTicks)
@@ -112,10 +112,10 @@ internal sealed class MemoryLocks(PeerConfig config)
     }
 
     /// <summary>Returns the locks that have not changed since the last call.</summary>
-    public IReadOnlyList<KeyValuePair<ByteString, LockRecord>> TakeLasting(ulong term)
+    public IReadOnlyList<KeyValuePair<ByteString, LockRecord>> TakeLongLived(ulong term)
     {
-        var lasting = Unchanged(_lasting, term).ToList();
-        _lasting = In(term);
+        var lasting = Unchanged(_atLastCheck, term).ToList();
+        _atLastCheck = In(term);
         return lasting;
     }
 

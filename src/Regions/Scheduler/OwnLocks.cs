@@ -26,7 +26,7 @@ internal sealed class OwnLocks
     }
 
     /// <summary>Takes over the locks that a step writes or deletes. The step is certain to be applied, and its keys are still latched.</summary>
-    public void Take(LatchedStep.Write written)
+    public void Record(LatchedStep.Write written)
     {
         foreach (var key in written.Unlocked)
             _locks.Remove(key);
@@ -37,7 +37,7 @@ internal sealed class OwnLocks
     }
 
     /// <param name="inRows">
-    /// The number of locks in the region's rows, including everything that was passed to <see cref="Take"/>; null if it is unknown.
+    /// The number of locks in the region's rows, including everything that was passed to <see cref="Record"/>; null if it is unknown.
     /// </param>
     public void Compare(int? inRows)
     {

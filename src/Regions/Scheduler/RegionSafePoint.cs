@@ -12,7 +12,7 @@ internal sealed class RegionSafePoint
     private ulong _safePoint;
 
     /// <summary>The region for which <see cref="Apply"/> made its last copy, and that copy.</summary>
-    private (Region? Of, Region? AsRead) _safer;
+    private (Region? Original, Region? Copy) _lastCopy;
 
     /// <summary>Raises the safe point. It never decreases.</summary>
     public void Raise(ulong safePoint) => _safePoint = Math.Max(_safePoint, safePoint);
@@ -22,8 +22,8 @@ internal sealed class RegionSafePoint
     {
         if (_safePoint <= region.GcSafePoint)
             return region;
-        if (_safer.Of != (object)region || _safer.AsRead!.GcSafePoint != _safePoint)
-            _safer = (region, RegionState.WithSafePoint(region, _safePoint));
-        return _safer.AsRead!;
+        if (_lastCopy.Original != (object)region || _lastCopy.Copy!.GcSafePoint != _safePoint)
+            _lastCopy = (region, RegionState.WithSafePoint(region, _safePoint));
+        return _lastCopy.Copy!;
     }
 }

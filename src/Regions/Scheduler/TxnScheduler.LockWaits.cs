@@ -19,7 +19,7 @@ internal sealed partial class TxnScheduler
     /// Keys that a client was told to request again, with the number of ticks after which the next request is woken, because the client may not come
     /// back.
     /// </summary>
-    private readonly Dictionary<ByteString, int> _offered = [];
+    private readonly Dictionary<ByteString, int> _awaitingRetry = [];
 
     public IReadOnlyCollection<LockWait> WaitsForLocks => _lockWaits.All;
 
@@ -31,7 +31,7 @@ internal sealed partial class TxnScheduler
         var patience = wait.Timeout is { } timeout && timeout < config.LockWaitLimit ? timeout : config.LockWaitLimit;
         var until = earlier?.Until ?? now + patience;
         Out.LockWaits.Add(_lockWaits.Add(request, wait, since, until < request.Deadline ? until : request.Deadline));
-        Unlatched(_latches.Release(request));
+        OnLatchesAcquired(_latches.Release(request));
         // The request now waits for another key, so the next request may try the key that this one was woken for.
         if (earlier is not null && !earlier.Key.Equals(wait.Key))
             WakeNext(earlier.Key);
@@ -53,11 +53,11 @@ internal sealed partial class TxnScheduler
     /// <summary>
     /// Updates the waits for keys that have just been locked: they are now waits for the new owner of the lock, which can close a cycle.
     /// </summary>
-    private void HandOver(IReadOnlyList<TakenLock> taken)
+    private void RedirectWaits(IReadOnlyList<TakenLock> taken)
     {
         foreach (var (key, held, _) in _lockWaits.Count > 0 ? taken : [])
         {
-            var waits = _lockWaits.HandOver(key, held.StartTs);
+            var waits = _lockWaits.ChangeOwner(key, held.StartTs);
             // One report is enough: the detector applies the new owner to all waits for the key.
             if (waits.FirstOrDefault(w => w.StartTs != held.StartTs) is { } other)
                 Out.LockWaits.Add(other);
@@ -75,8 +75,8 @@ internal sealed partial class TxnScheduler
     {
         if (!_woken.Remove(request, out var wait) || locked.Any(l => l.Key.Equals(wait.Key)))
             return;
-        if (request.IsToComeAgain)
-            _offered[wait.Key] = 2;
+        if (request.ClientWillRetry)
+            _awaitingRetry[wait.Key] = 2;
         else
             WakeNext(wait.Key);
     }
@@ -86,17 +86,17 @@ internal sealed partial class TxnScheduler
     {
         if (_lockWaits.Count == 0)
         {
-            _offered.Clear();
+            _awaitingRetry.Clear();
             return;
         }
 
         foreach (var wait in _lockWaits.All.Where(w => w.Until <= now).ToList())
             EndWait(wait);
-        foreach (var (key, ticks) in _offered.ToList())
+        foreach (var (key, ticks) in _awaitingRetry.ToList())
         {
             if (ticks > 1)
-                _offered[key] = ticks - 1;
-            else if (_offered.Remove(key))
+                _awaitingRetry[key] = ticks - 1;
+            else if (_awaitingRetry.Remove(key))
                 WakeNext(key);
         }
 
@@ -129,7 +129,7 @@ internal sealed partial class TxnScheduler
     {
         _lockWaits.Clear();
         _woken.Clear();
-        _offered.Clear();
+        _awaitingRetry.Clear();
     }
 
     /// <summary>Ends a wait without the lock. The request is answered with its last decision: that the key is locked.</summary>

@@ -115,7 +115,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             return;
         }
 
-        EndWaitsOf(request.GivesUpFor, request.Keys);
+        EndWaitsOf(request.ReleasingStartTs, request.Keys);
         var highestReadTs = _timestamps.HighestReadTs(region.Term, now);
         if (highestReadTs is null)
             Out.WantsTimestamp = true;
@@ -130,14 +130,14 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             case LatchedStep.Wait wait:
                 WaitForLock(request, wait, now);
                 break;
-            case LatchedStep.Guard guard:
+            case LatchedStep.SetFlashback flashback:
                 region.ProposeOpenBatch();
-                region.Propose(request, GuardCommand(guard.StartTs), state.Term);
+                region.Propose(request, FlashbackCommand(flashback.StartTs), state.Term);
                 break;
         }
     }
 
-    private static RaftCmdRequest GuardCommand(ulong flashbackStartTs) => new()
+    private static RaftCmdRequest FlashbackCommand(ulong flashbackStartTs) => new()
     {
         AdminRequest = flashbackStartTs == 0
             ? new AdminRequest { CmdType = AdminCmdType.FinishFlashback, FinishFlashback = new FinishFlashbackRequest() }
@@ -149,7 +149,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     };
 
     /// <summary>Fails a request because the store could not read its keys. Nothing was proposed.</summary>
-    public void NotDecided(LatchedRequest request, string why) => EndRequest(request, null, new ReadFailure(why));
+    public void DecisionFailed(LatchedRequest request, string why) => EndRequest(request, null, new ReadFailure(why));
 
     private void ProposeStep(LatchedRequest request, LatchedState state, LatchedStep.Write write)
     {
@@ -224,7 +224,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             state.Proposed = null;
             PendingBytes -= proposed.Bytes;
             if (error is null && region.IsLeader && state.Term == region.Term)
-                _ownLocks.Take(proposed);
+                _ownLocks.Record(proposed);
         }
 
         if (error is null)
@@ -242,8 +242,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             Latch(request);
         else
             EndRequest(request, region.ErrorOf(Refusal.NotLeader));
-        Unlatched(ready);
-        LetGo(state);
+        OnLatchesAcquired(ready);
+        WakeWaiters(state);
     }
 
     private void EndRequest(LatchedRequest request, Error? error, object? result = null)
@@ -253,13 +253,13 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         region.Reply(request, error, result);
         // Wake requests that wait for locks before the latches are released: they have waited longer than those that wait for a latch.
         var locked = error is null ? state.Locked : [];
-        HandOver(locked);
+        RedirectWaits(locked);
         EndWoken(request, locked);
-        LetGo(state);
-        Unlatched(_latches.Release(request));
+        WakeWaiters(state);
+        OnLatchesAcquired(_latches.Release(request));
     }
 
-    private void LetGo(LatchedState state)
+    private void WakeWaiters(LatchedState state)
     {
         var unlocked = state.Unlocked;
         state.Unlocked = [];
@@ -271,7 +271,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them at once, because whatever comes
     /// later is proposed after it.
     /// </summary>
-    private void Unlatched(List<RegionRequest> ready)
+    private void OnLatchesAcquired(List<RegionRequest> ready)
     {
         var next = new Queue<RegionRequest>(ready);
         while (next.TryDequeue(out var request))
@@ -295,7 +295,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <returns>True if the write now waits. Then <see cref="IReplicatedRegion.Write(WriteRequest)"/>.</returns>
     public bool WaitsForLatch(WriteRequest write)
     {
-        if (!_latches.Any)
+        if (!_latches.HasHolders)
             return false;
         var keys = new List<ByteString>();
         var ranges = new List<LatchRange>();
@@ -391,10 +391,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <summary>
     /// Counts a tick of a leader. Proposes in-memory locks that last long, because the locks of dead clients are looked for in the rows.
     /// </summary>
-    public void ProposeLastingLocks()
+    public void ProposeLongLivedLocks()
     {
         if (_memoryLocks.Tick())
-            Propose(_memoryLocks.TakeLasting(region.Term));
+            Propose(_memoryLocks.TakeLongLived(region.Term));
     }
 
     /// <summary>The locks stay in memory until the entry is applied. Everything that is proposed from now on comes after them.</summary>

@@ -11,14 +11,14 @@ namespace TiKvActors.Regions.Snapshots;
 /// </summary>
 internal sealed class SnapshotPull : IDisposable
 {
-    private const int MaxSilences = 3;
+    private const int MaxTimeouts = 3;
 
     private readonly ulong _clusterId;
     private readonly ulong _storeId;
     private readonly RaftMessage _announcement;
     private readonly SnapshotKey _key;
     private readonly IStagedSnapshot _staged;
-    private int _silences;
+    private int _timeouts;
 
     public SnapshotPull(IDataEngine engine, ulong clusterId, ulong storeId, RaftMessage announcement)
     {
@@ -56,7 +56,7 @@ internal sealed class SnapshotPull : IDisposable
 
     /// <summary>Counts a timeout while waiting for a chunk.</summary>
     /// <returns>Why the pull has failed; null if the request has to be repeated.</returns>
-    public string? Silence() => ++_silences >= MaxSilences ? $"store {FromStoreId} does not respond" : null;
+    public string? CountTimeout() => ++_timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
 
     /// <param name="isNew">False for a duplicate answer to a repeated request. The caller then sends no new request.</param>
     /// <returns>
@@ -66,7 +66,7 @@ internal sealed class SnapshotPull : IDisposable
     public string? Add(SnapshotChunkResponse response, out bool isNew)
     {
         isNew = false;
-        _silences = 0;
+        _timeouts = 0;
         if (response.Error.Length > 0)
             return response.Error;
         var families = ColumnFamilies.Of(RegionId).Where(f => ColumnFamilies.NameOf(f) == response.Cf).ToList();

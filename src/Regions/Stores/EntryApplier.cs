@@ -142,7 +142,7 @@ internal sealed class EntryApplier<TPeer>(
             return null;
         if (region.Applier.Locks is null && !TryFindLocks(region))
             return null;
-        if (region.Applier.Locks is not { HasOthers: false } locks)
+        if (region.Applier.Locks is not { HasForeignRows: false } locks)
             return null;
         // A flashback commits without locks.
         var oldest = region.Applier.Region is { IsInFlashback: true, FlashbackStartTs: var start } ? Math.Min(locks.Oldest, start) : locks.Oldest;

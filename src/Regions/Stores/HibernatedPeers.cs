@@ -62,10 +62,10 @@ internal sealed class HibernatedPeers<TPeer>(
     }
 
     /// <summary>How long a store gets signs of life after its last message, in units of the time after which a silent store counts as lost.</summary>
-    private const int SignsAfterMessage = 60;
+    private const int SignOfLifePeriods = 60;
 
     /// <summary>After one to two times this, in the same units, a leader looks for a member that was absent when it fell asleep.</summary>
-    private const int CheckForAbsent = 30;
+    private const int AbsentCheckPeriods = 30;
 
     /// <summary>
     /// The shortest time between two searches for peers that are due for their check. A search visits every hibernated peer. The peers that it wakes
@@ -76,7 +76,7 @@ internal sealed class HibernatedPeers<TPeer>(
     private readonly Dictionary<TPeer, Sleeper> _sleepers = [];
     private readonly SortedDictionary<ulong, Neighbour> _neighbours = [];
     private TimeSpan _lastTick;
-    private TimeSpan _nextSigns;
+    private TimeSpan _nextSignsOfLife;
     private TimeSpan _checkedAt;
     private TimeSpan _nextCheck = TimeSpan.MaxValue;
 
@@ -120,14 +120,14 @@ internal sealed class HibernatedPeers<TPeer>(
         var isAnother = neighbour.Incarnation != 0 && incarnation != neighbour.Incarnation;
         (neighbour.Incarnation, neighbour.IsLost) = (incarnation, false);
         if (isAnother)
-            WakeThoseWith(storeId, WakeReason.NewIncarnation);
+            WakeDependents(storeId, WakeReason.NewIncarnation);
     }
 
     /// <summary>Wakes the peers that depend on a lost store. If the store was lost already, wakes only those whose leader is there.</summary>
     public void Lost(ulong storeId, WakeReason reason)
     {
         var neighbour = NeighbourOf(storeId);
-        WakeThoseWith(storeId, reason, onlyFollowers: neighbour.IsLost);
+        WakeDependents(storeId, reason, onlyFollowers: neighbour.IsLost);
         neighbour.IsLost = true;
     }
 
@@ -135,7 +135,7 @@ internal sealed class HibernatedPeers<TPeer>(
     public void Tick(TimeSpan now)
     {
         if (now - _lastTick > lossAfter / 2)
-            ForgiveSilence(now);
+            RestartTimeouts(now);
         _lastTick = now;
         foreach (var (storeId, neighbour) in _neighbours)
         {
@@ -145,7 +145,7 @@ internal sealed class HibernatedPeers<TPeer>(
             Lost(storeId, WakeReason.Silence);
         }
 
-        SendSigns(now);
+        SendSignsOfLife(now);
         if (now >= _nextCheck && now - _checkedAt >= _checkPause)
             Check(now);
     }
@@ -153,21 +153,21 @@ internal sealed class HibernatedPeers<TPeer>(
     /// <summary>
     /// Restarts the timeouts of all other stores. This store was blocked for a while, so the others' messages may still be waiting to be handled.
     /// </summary>
-    private void ForgiveSilence(TimeSpan now)
+    private void RestartTimeouts(TimeSpan now)
     {
         foreach (var neighbour in _neighbours.Values)
             neighbour.HeardAt = now;
     }
 
-    private void SendSigns(TimeSpan now)
+    private void SendSignsOfLife(TimeSpan now)
     {
-        if (now < _nextSigns)
+        if (now < _nextSignsOfLife)
             return;
-        _nextSigns = now + lossAfter / 4;
+        _nextSignsOfLife = now + lossAfter / 4;
         foreach (var (storeId, neighbour) in _neighbours)
         {
             // A store without hibernated peers sends signs as well: the other one may have some.
-            if (neighbour.Sleepers > 0 || now - neighbour.HeardAt < SignsAfterMessage * lossAfter)
+            if (neighbour.Sleepers > 0 || now - neighbour.HeardAt < SignOfLifePeriods * lossAfter)
                 sendSignOfLife(storeId);
         }
     }
@@ -191,14 +191,14 @@ internal sealed class HibernatedPeers<TPeer>(
     private void ScheduleCheck(Sleeper sleeper, TimeSpan now)
     {
         // Regions that fell asleep together should not wake together.
-        var after = sleeper.Hibernation.IsIncomplete && CheckForAbsent * lossAfter < checkAfter ? CheckForAbsent * lossAfter : checkAfter;
+        var after = sleeper.Hibernation.IsIncomplete && AbsentCheckPeriods * lossAfter < checkAfter ? AbsentCheckPeriods * lossAfter : checkAfter;
         sleeper.CheckAt = now + after * (1 + random.NextDouble());
         if (sleeper.CheckAt < _nextCheck)
             _nextCheck = sleeper.CheckAt;
     }
 
     /// <param name="onlyFollowers">Whether to wake only peers whose leader is on that store.</param>
-    private void WakeThoseWith(ulong storeId, WakeReason reason, bool onlyFollowers = false)
+    private void WakeDependents(ulong storeId, WakeReason reason, bool onlyFollowers = false)
     {
         foreach (var sleeper in _sleepers.Values)
         {

@@ -19,7 +19,7 @@ internal static class LocklessRanges
         var ranges = new List<(ByteString Start, ByteString End)>();
         foreach (var (_, progress) in peers.All)
         {
-            if (progress.Leads() is not var (region, _))
+            if (progress.AsLeader() is not var (region, _))
                 continue;
             if (progress.SafeTs >= safePoint - 1)
                 ranges.Add((region.StartKey, region.EndKey));

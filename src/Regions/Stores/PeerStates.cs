@@ -13,7 +13,7 @@ internal sealed record StoreStates(
 
 /// <summary>The state of a region that is on disk after the region's peer has failed.</summary>
 /// <param name="Start">The state from which the peer restarts. Null for an uninitialised peer, and for one whose destruction is complete.</param>
-/// <param name="Unstarted">See <see cref="PeerStates.Unstarted"/>.</param>
+/// <param name="Unstarted">See <see cref="PeerStates.FindUnstarted"/>.</param>
 /// <param name="Merged">
 /// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's peer failed at that moment.
 /// </param>
@@ -85,7 +85,7 @@ internal static class PeerStates
     }
 
     /// <param name="known">Regions that have a peer, or will have one again.</param>
-    public static FailedPeerState OfFailed(IDataEngine engine, ulong storeId, ulong regionId, IReadOnlySet<ulong> known)
+    public static FailedPeerState ReadFailedPeer(IDataEngine engine, ulong storeId, ulong regionId, IReadOnlySet<ulong> known)
     {
         // Sync first. The peer will write to its journal, or reset it, based on what is read here. Some of that may not be synced yet: a split that
         // the appliers could not sync (see EntryApplier), or rows or the record of an installation that failed before its sync.
@@ -94,7 +94,7 @@ internal static class PeerStates
         var start = state is null ? null : StartOf(engine, storeId, state);
         var tombstone = state is { State: PeerState.Tombstone } ? state.Region : null;
         // The meta group never splits, and its supervisor is not responsible for other regions.
-        var unstarted = regionId == MetaRegion.Id ? [] : Unstarted(engine, storeId, known);
+        var unstarted = regionId == MetaRegion.Id ? [] : FindUnstarted(engine, storeId, known);
         return new FailedPeerState(regionId, start, tombstone, unstarted, MergedInto(engine, regionId));
     }
 
@@ -105,7 +105,7 @@ internal static class PeerStates
     /// Returns regions that a split has created here, but whose peers were never started, because the parent region's peer failed at that moment.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
-    public static IReadOnlyList<PeerStart> Unstarted(IDataEngine engine, ulong storeId, IReadOnlySet<ulong> known) =>
+    public static IReadOnlyList<PeerStart> FindUnstarted(IDataEngine engine, ulong storeId, IReadOnlySet<ulong> known) =>
         engine.ReadRegionStates()
             .Where(s => s.State == PeerState.Normal && s.Region.Id != MetaRegion.Id && !known.Contains(s.Region.Id))
             .Select(s => StartOf(engine, storeId, s))

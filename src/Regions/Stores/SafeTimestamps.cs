@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Stores;
 /// store whose regions are led here. Single-threaded, deterministic.
 /// </summary>
 /// <param name="keepFor">How long rounds continue after the last request for a safe timestamp.</param>
-/// <param name="want">Tells another store that safe timestamps are needed here. The other store then calls <see cref="Want"/>.</param>
+/// <param name="want">Tells another store that safe timestamps are needed here. The other store then calls <see cref="NoteDemand"/>.</param>
 /// <param name="resolve">Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>.</param>
 /// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
 internal sealed class SafeTimestamps(
@@ -49,7 +49,7 @@ internal sealed class SafeTimestamps(
             _askedUntil = now + keepFor;
         if (now < _askedUntil)
         {
-            Want(now);
+            NoteDemand(now);
             foreach (var store in peers.LeaderStores.Where(s => s != 0 && s != storeId))
                 want(store);
         }
@@ -58,7 +58,7 @@ internal sealed class SafeTimestamps(
     }
 
     /// <summary>Keeps rounds running, because this store or another one needs safe timestamps.</summary>
-    public void Want(TimeSpan now) => _wantedUntil = now + keepFor;
+    public void NoteDemand(TimeSpan now) => _wantedUntil = now + keepFor;
 
     /// <summary>Starts a round. Regions that the last round has not finished are included again.</summary>
     /// <param name="timestamp">A timestamp that PD has issued for this round.</param>
@@ -71,7 +71,7 @@ internal sealed class SafeTimestamps(
         var requests = new SortedDictionary<ulong, CheckLeaderRequest>();
         foreach (var (regionId, progress) in peers.All)
         {
-            if (progress.Leads() is not var (region, leader))
+            if (progress.AsLeader() is not var (region, leader))
                 continue;
             _candidates.Add(regionId, new Candidate(progress, region, leader.Term));
             resolve(regionId, timestamp);

@@ -31,7 +31,7 @@ internal interface IStoreHost<TPeer>
     void UnregisterApplier(ulong regionId);
 
     /// <summary>
-    /// Runs <see cref="PeerStates.OfFailed"/> on a thread that may read the disk. <see cref="StorePeers{TPeer}.StateRead"/> is called with the
+    /// Runs <see cref="PeerStates.ReadFailedPeer"/> on a thread that may read the disk. <see cref="StorePeers{TPeer}.StateRead"/> is called with the
     /// result. If reading fails, the store fails.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
@@ -308,7 +308,7 @@ internal sealed class StorePeers<TPeer>(
         var changed = parts.Count + read.Merged.Count > 0;
         var parent = changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State) ? read.Start?.State?.Region : null;
         var merged = parent is null ? [] : read.Merged.Select(m => m.Region.Id);
-        foreach (var part in ranges.OwnFree(parent, parts.Values.Select(p => p.State!.Region), merged))
+        foreach (var part in ranges.OwnIfFree(parent, parts.Values.Select(p => p.State!.Region), merged))
         {
             engine.FailPoints.Hit(StoreFailPoints.UnstartedPartFound);
             Start(parts[part.Id]);

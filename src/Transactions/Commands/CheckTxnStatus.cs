@@ -39,7 +39,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             return DecideMismatch(reader, writes, found);
         // An async commit is decided by all of its locks, not by the age of the primary's.
         if (found.UseAsyncCommit && !request.ForceSyncCommit)
-            return Alive(found, isPushed: false);
+            return StillLocked(found, isPushed: false);
         if (found.IsLockedWithConflict && reader.FindTransaction(Key.Span, found.StartTs) is { Fate: not TxnFate.Unknown } record)
         {
             // The lock was set by a request that arrived after the end of the transaction.
@@ -82,7 +82,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         var caller = request.CallerStartTs;
         // A read of the latest version passes a primary lock anyway.
         if (caller == ulong.MaxValue)
-            return Alive(found, isPushed: true);
+            return StillLocked(found, isPushed: true);
         // 0 marks the transaction of an old client, which doesn't know the error that a raised timestamp leads to.
         if (found.MinCommitTs != 0 && caller >= found.MinCommitTs)
         {
@@ -90,7 +90,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             writes.PutLock(Key, found);
         }
 
-        return Alive(found, isPushed: caller != 0 && found.MinCommitTs > caller);
+        return StillLocked(found, isPushed: caller != 0 && found.MinCommitTs > caller);
     }
 
     private CheckTxnStatusResponse DecideMissing(MvccReader reader, TxnWrites writes, LockRecord? other)
@@ -112,7 +112,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     /// <summary>Reports a decided transaction: a commit timestamp of 0 means that it was rolled back.</summary>
     private static CheckTxnStatusResponse Decided(TxnRecord record) => new() { CommitVersion = record.CommitTs };
 
-    private static CheckTxnStatusResponse Alive(LockRecord found, bool isPushed) => new()
+    private static CheckTxnStatusResponse StillLocked(LockRecord found, bool isPushed) => new()
     {
         // A TTL of 0 would mean that the transaction is over.
         LockTtl = Math.Max(1, found.TtlMs),

@@ -14,17 +14,17 @@ namespace TiKvActors.Transactions.Commands;
 /// <param name="from">The region key at which the search begins.</param>
 internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCommand
 {
-    private const int RecordsAStep = 512;
-    private const int KeysLookedAtAStep = 10_000;
-    private const int BytesAStep = 256 * 1024;
+    private const int RecordsPerStep = 512;
+    private const int KeysScannedPerStep = 10_000;
+    private const int BytesPerStep = 256 * 1024;
 
     /// <summary>
     /// The limits of a request for one page. They are lower than those of a step, so that other commands, and other work on the same CPU core, wait
     /// only for a short time.
     /// </summary>
-    private const int RecordsAPage = 256;
-    private const int KeysLookedAtAPage = 2_000;
-    private const int BytesAPage = 8 * 1024;
+    private const int RecordsPerPage = 256;
+    private const int KeysScannedPerPage = 2_000;
+    private const int BytesPerPage = 8 * 1024;
 
     public CollectGarbage(GCRequest request) : this(request, request.StartKey)
     {
@@ -36,16 +36,16 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
     {
         // The region may have been split since the last page, and the rest of the range belongs to another region.
         if (!region.EndKey.IsEmpty && KeyRanges.Compare(from, region.EndKey) >= 0)
-            return GoOn(request, next: null, moreLater: false);
+            return AnswerWithNextKey(request, next: null, moreLater: false);
         var (keys, last) = reader.FindGarbage(
-            KeyRanges.MaxStart(from, region.StartKey), region.EndKey, request.SafePoint, request.OnePage ? RecordsAPage : RecordsAStep,
-            request.OnePage ? KeysLookedAtAPage : KeysLookedAtAStep, out var moreLater);
+            KeyRanges.MaxStart(from, region.StartKey), region.EndKey, request.SafePoint, request.OnePage ? RecordsPerPage : RecordsPerStep,
+            request.OnePage ? KeysScannedPerPage : KeysScannedPerStep, out var moreLater);
         var next = last is null ? null : UnsafeByteOperations.UnsafeWrap(MvccKeys.EndOf(last.Span));
-        return keys.Count > 0 ? new TxnDecision.Next(new Step(request, keys, next, moreLater)) : GoOn(request, next, moreLater);
+        return keys.Count > 0 ? new TxnDecision.Next(new Step(request, keys, next, moreLater)) : AnswerWithNextKey(request, next, moreLater);
     }
 
     /// <param name="next">The region key to go on from; null when the whole region has been searched.</param>
-    private static TxnDecision GoOn(GCRequest request, ByteString? next, bool moreLater, TxnWrites? writes = null) =>
+    private static TxnDecision AnswerWithNextKey(GCRequest request, ByteString? next, bool moreLater, TxnWrites? writes = null) =>
         next is not null && !request.OnePage
             ? new TxnDecision.Next(new CollectGarbage(request, next), writes)
             : new TxnDecision.Answer(
@@ -70,11 +70,11 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
             {
                 if (!Collect(reader, writes, keys[i]))
                     return request.OnePage
-                        ? GoOn(request, keys[i], moreLater, writes)
+                        ? AnswerWithNextKey(request, keys[i], moreLater, writes)
                         : new TxnDecision.Next(new Step(request, keys[i..], next, moreLater), writes);
             }
 
-            return GoOn(request, next, moreLater, writes);
+            return AnswerWithNextKey(request, next, moreLater, writes);
         }
 
         /// <returns>False if the step is full before the key is done.</returns>
@@ -83,7 +83,7 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
             CommittedWrite? lastChange = null;
             for (var found = reader.SeekWrite(key.Span, request.SafePoint); found is { } write; found = reader.NextWrite(key.Span))
             {
-                if (writes.Bytes >= (request.OnePage ? BytesAPage : BytesAStep))
+                if (writes.Bytes >= (request.OnePage ? BytesPerPage : BytesPerStep))
                     return false;
                 if (lastChange is null && write.Write.ChangesData)
                     lastChange = write;

@@ -13,9 +13,9 @@ namespace TiKvActors.Transactions.Commands;
 /// <param name="after">The region key that was searched last; null in the first step.</param>
 internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? after = null) : TxnCommand
 {
-    private const int KeysAStep = 256;
-    private const int KeysLookedAtAStep = 10_000;
-    private const int BytesAStep = 1024 * 1024;
+    private const int KeysPerStep = 256;
+    private const int KeysScannedPerStep = 10_000;
+    private const int BytesPerStep = 1024 * 1024;
 
     public override IReadOnlyList<ByteString> Keys => [];
 
@@ -33,7 +33,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
         var (start, end) = RequestKeys.RangeOf(request.StartKey, request.EndKey);
         start = after is null ? KeyRanges.MaxStart(start, region.StartKey) : ByteString.CopyFrom(MvccKeys.EndOf(after.Span));
         var (keys, last) = reader.FindChanged(
-            start, KeyRanges.MinEnd(end, region.EndKey), request.Version, request.CommitTs, KeysAStep, KeysLookedAtAStep);
+            start, KeyRanges.MinEnd(end, region.EndKey), request.Version, request.CommitTs, KeysPerStep, KeysScannedPerStep);
         var next = last is null ? null : new Flashback(request, last);
         if (keys.Count > 0)
             return new TxnDecision.Next(new Step(request, keys, next));
@@ -45,7 +45,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
         public override IReadOnlyList<ByteString> Keys => [];
 
         public override TxnDecision Decide(MvccReader reader, Region region) =>
-            new TxnDecision.Guard(0, new TxnDecision.Answer(new FlashbackToVersionResponse()));
+            new TxnDecision.SetFlashback(0, new TxnDecision.Answer(new FlashbackToVersionResponse()));
     }
 
     private sealed class Step(FlashbackToVersionRequest request, List<ByteString> keys, Flashback? next) : TxnCommand
@@ -69,7 +69,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
         {
             var was = reader.FindPut(key.Span, request.Version, request.Version)?.Write;
             var longValue = was is { ShortValue: null } ? reader.ReadValue(key.Span, was) : null;
-            if (!writes.IsEmpty && writes.Bytes + (longValue?.Length ?? 0) >= BytesAStep)
+            if (!writes.IsEmpty && writes.Bytes + (longValue?.Length ?? 0) >= BytesPerStep)
                 return false;
             // An earlier attempt with another commit timestamp may have left a record that refers to the same value. Remove it, or garbage collection
             // would delete the value with it.

@@ -24,8 +24,8 @@ internal interface ILockSweep
 /// <param name="after">The last region key of the previous step.</param>
 internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : TxnCommand
 {
-    private const int LocksAStep = 256;
-    private const int BytesAStep = 1024 * 1024;
+    private const int LocksPerStep = 256;
+    private const int BytesPerStep = 1024 * 1024;
 
     public override IReadOnlyList<ByteString> Keys => [];
 
@@ -34,10 +34,10 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
         var (start, end) = sweep.Range;
         start = after is null ? KeyRanges.MaxStart(start, region.StartKey) : ByteString.CopyFrom([.. after.Span, 0]);
         var keys = reader.ReadLocks(start, KeyRanges.MinEnd(end, region.EndKey)).Where(l => sweep.Covers(l.Lock)).Select(l => l.Key)
-            .Take(LocksAStep).ToList();
+            .Take(LocksPerStep).ToList();
         if (keys.Count == 0)
             return new TxnDecision.Answer(sweep.Respond(null));
-        return new TxnDecision.Next(new Step(sweep, keys, keys.Count < LocksAStep ? null : new LockSweep(sweep, keys[^1])));
+        return new TxnDecision.Next(new Step(sweep, keys, keys.Count < LocksPerStep ? null : new LockSweep(sweep, keys[^1])));
     }
 
     private sealed class Step(ILockSweep sweep, List<ByteString> keys, LockSweep? next) : TxnCommand
@@ -49,7 +49,7 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
             var writes = new TxnWrites();
             for (var i = 0; i < keys.Count; i++)
             {
-                if (writes.Bytes >= BytesAStep)
+                if (writes.Bytes >= BytesPerStep)
                     return new TxnDecision.Next(new Step(sweep, keys[i..], next), writes);
                 var key = keys[i];
                 if (reader.ReadLock(key.Span) is { } found && sweep.Covers(found) && sweep.End(reader, writes, key, found) is { } error)

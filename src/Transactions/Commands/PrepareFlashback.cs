@@ -21,7 +21,7 @@ internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request)
         return request.Version < region.GcSafePoint
             ? new TxnDecision.Answer(new PrepareFlashbackToVersionResponse
             { Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint) })
-            : new TxnDecision.Guard(request.StartTs, new TxnDecision.Next(this));
+            : new TxnDecision.SetFlashback(request.StartTs, new TxnDecision.Next(this));
     }
 
     public bool Covers(LockRecord found) => true;

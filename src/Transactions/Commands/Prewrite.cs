@@ -55,7 +55,7 @@ internal sealed class Prewrite : TxnCommand
                     plan.Locks.Add(new PlannedLock(_mutationKeys[i], _request.Mutations[i], found.Lock!, found.ReplacesLock));
                     break;
                 case PrewriteOutcome.Prewritten:
-                    plan.Meet(found.Lock!);
+                    plan.AddPrewritten(found.Lock!);
                     break;
                 case PrewriteOutcome.Committed:
                     return plan.Committed(found.CommitTs);
@@ -91,7 +91,7 @@ internal sealed class Prewrite : TxnCommand
         public List<PlannedLock> Locks { get; } = new(request.Mutations.Count);
 
         /// <summary>Takes account of a key that an earlier attempt has prewritten, which limits how this one can commit.</summary>
-        public void Meet(LockRecord prewritten)
+        public void AddPrewritten(LockRecord prewritten)
         {
             _isOnePhase = false;
             _isAsync &= prewritten.UseAsyncCommit;
@@ -111,7 +111,7 @@ internal sealed class Prewrite : TxnCommand
                 return TwoPhases();
             foreach (var planned in Locks)
                 _minCommitTs = Math.Max(_minCommitTs, planned.Lock.MinCommitTs);
-            return Locks.Count == 0 ? Respond(null, _minCommitTs) : new TxnDecision.AboveReads(ChooseCommitTs);
+            return Locks.Count == 0 ? Respond(null, _minCommitTs) : new TxnDecision.CommitAboveReads(ChooseCommitTs);
         }
 
         private TxnDecision.Answer ChooseCommitTs(ulong? highestReadTs)

@@ -47,10 +47,10 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
 
     private readonly ulong _startTs = request.StartVersion;
     private readonly bool _isPessimistic = request.ForUpdateTs != 0;
-    private bool? _isNewGround;
+    private bool? _isRangeUnwritten;
 
-    private bool IsNewGround =>
-        _isNewGround ??= sortedKeys.Length > ManyKeys && !reader.AnyWrites(sortedKeys[0].Span, sortedKeys[^1].Span);
+    private bool IsRangeUnwritten =>
+        _isRangeUnwritten ??= sortedKeys.Length > ManyKeys && !reader.AnyWrites(sortedKeys[0].Span, sortedKeys[^1].Span);
 
     public PrewriteFinding Check(int index, ByteString key)
     {
@@ -62,7 +62,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         var isProtected = found is not null && MustBeLocked(index);
         var asserts = mutation.Assertion != Assertion.None
             && (isProtected ? request.AssertionLevel == AssertionLevel.Strict : request.AssertionLevel != AssertionLevel.Off);
-        var newest = (!asserts && (isProtected || IsUnwritten(mutation, key))) || IsNewGround
+        var newest = (!asserts && (isProtected || IsUnwritten(mutation, key))) || IsRangeUnwritten
             ? null : reader.SeekWrite(key.Span, ulong.MaxValue);
         if (!isProtected && CheckNewest(index, key, newest) is { } refused)
             return refused;

@@ -44,7 +44,7 @@ internal abstract record TxnDecision
     /// <summary>Closes the region to all requests but those of a flashback, or opens it again. Then goes on, or answers.</summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 opens the region.</param>
     /// <param name="Then">What follows. It must not write anything.</param>
-    internal sealed record Guard(ulong StartTs, TxnDecision Then) : TxnDecision;
+    internal sealed record SetFlashback(ulong StartTs, TxnDecision Then) : TxnDecision;
 
     /// <summary>
     /// Chooses the timestamp of an async commit or a one-phase commit. It has to be above the timestamp of every read so far, so it is chosen when no
@@ -53,7 +53,7 @@ internal abstract record TxnDecision
     /// <param name="ChooseCommitTs">
     /// Takes the highest timestamp at which the region was read, or null if that isn't known: then the transaction falls back to two phases.
     /// </param>
-    internal sealed record AboveReads(Func<ulong?, Answer> ChooseCommitTs) : TxnDecision;
+    internal sealed record CommitAboveReads(Func<ulong?, Answer> ChooseCommitTs) : TxnDecision;
 
     /// <summary>Waits until another transaction has released its lock on the key, then decides again.</summary>
     /// <param name="Key">Region key.</param>

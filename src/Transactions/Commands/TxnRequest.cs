@@ -20,7 +20,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     public override IReadOnlyList<ByteString> Keys => _command.Keys;
 
     // Only commands write transactional rows. Deletes of whole ranges ignore transactions.
-    public override bool MeetsBlindWrites => false;
+    public override bool MayConflictWithBlindWrites => false;
 
     public override ulong ReadTs => _command.ReadTs;
 
@@ -31,10 +31,10 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override bool AddsData => message is PrewriteRequest or PessimisticLockRequest or FlashbackToVersionRequest;
 
-    public override bool IsToComeAgain =>
+    public override bool ClientWillRetry =>
         _response is PessimisticLockResponse { Errors: [{ Conflict.Reason: WriteConflict.Types.Reason.PessimisticRetry }, ..] };
 
-    public override ulong GivesUpFor => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
+    public override ulong ReleasingStartTs => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
 
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
@@ -64,11 +64,11 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override LatchedStep Conclude(ulong? highestReadTs)
     {
-        var decision = _decision is TxnDecision.AboveReads timed ? timed.ChooseCommitTs(highestReadTs) : _decision;
-        if (decision is not TxnDecision.Guard guard)
+        var decision = _decision is TxnDecision.CommitAboveReads timed ? timed.ChooseCommitTs(highestReadTs) : _decision;
+        if (decision is not TxnDecision.SetFlashback flashback)
             return Conclude(decision);
-        Conclude(guard.Then);
-        return new LatchedStep.Guard(guard.StartTs);
+        Conclude(flashback.Then);
+        return new LatchedStep.SetFlashback(flashback.StartTs);
     }
 
     private LatchedStep Conclude(TxnDecision? decision)

@@ -48,15 +48,15 @@ internal sealed class TxnWrites
 
     /// <param name="commitTs">The start timestamp if the record is a rollback.</param>
     public void PutWrite(ByteString key, ulong commitTs, WriteRecord record) =>
-        Put(ColumnFamily.Write, Versioned(key, commitTs), record.Encode());
+        Put(ColumnFamily.Write, VersionedKey(key, commitTs), record.Encode());
 
-    public void DeleteWrite(ByteString key, ulong commitTs) => Delete(ColumnFamily.Write, Versioned(key, commitTs));
+    public void DeleteWrite(ByteString key, ulong commitTs) => Delete(ColumnFamily.Write, VersionedKey(key, commitTs));
 
-    public void PutValue(ByteString key, ulong startTs, ByteString value) => Put(ColumnFamily.Default, Versioned(key, startTs), value);
+    public void PutValue(ByteString key, ulong startTs, ByteString value) => Put(ColumnFamily.Default, VersionedKey(key, startTs), value);
 
-    public void DeleteValue(ByteString key, ulong startTs) => Delete(ColumnFamily.Default, Versioned(key, startTs));
+    public void DeleteValue(ByteString key, ulong startTs) => Delete(ColumnFamily.Default, VersionedKey(key, startTs));
 
-    private static ByteString Versioned(ByteString key, ulong timestamp) =>
+    private static ByteString VersionedKey(ByteString key, ulong timestamp) =>
         UnsafeByteOperations.UnsafeWrap(MvccKeys.Versioned(key.Span, timestamp));
 
     private void Put(ColumnFamily family, ByteString key, byte[] value) => Put(family, key, UnsafeByteOperations.UnsafeWrap(value));

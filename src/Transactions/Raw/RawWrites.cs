@@ -88,7 +88,7 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
 
     public override IReadOnlyList<ByteString> Keys => _keys;
 
-    public override bool MeetsBlindWrites => true;
+    public override bool MayConflictWithBlindWrites => true;
 
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {

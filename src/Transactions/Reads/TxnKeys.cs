@@ -29,9 +29,9 @@ internal readonly struct TxnKeys
         _request = context?.ApiVersion ?? cluster;
     }
 
-    private bool HavePrefix => _request == APIVersion.V2;
+    private bool HasKeyspacePrefix => _request == APIVersion.V2;
 
-    private bool AreBesideV2 => _request == APIVersion.V1 && _cluster == APIVersion.V2;
+    private bool IsV1InV2Cluster => _request == APIVersion.V1 && _cluster == APIVersion.V2;
 
     /// <summary>Checks the API mode of the request. The other checks assume that it is valid.</summary>
     public string? CheckMode()
@@ -54,11 +54,11 @@ internal readonly struct TxnKeys
     /// </summary>
     public string? CheckRange(ByteString start, ByteString end)
     {
-        if (HavePrefix && !IsWithinKeyspace(start, end))
+        if (HasKeyspacePrefix && !IsWithinKeyspace(start, end))
             return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is not within one keyspace: in API mode v2 both "
                 + "bounds must begin with 'x' and the keyspace's three bytes, or the range must end where the next keyspace begins";
         // A bound may be one byte longer than a key, because a scan continues from the successor of the last key that it found.
-        var longest = RequestLimits.MaxKeyBytes + 1 + (HavePrefix ? PrefixBytes : 0);
+        var longest = RequestLimits.MaxKeyBytes + 1 + (HasKeyspacePrefix ? PrefixBytes : 0);
         foreach (var bound in (ReadOnlySpan<ByteString>)[start, end])
         {
             if (bound.Length > longest)
@@ -76,7 +76,7 @@ internal readonly struct TxnKeys
     /// </summary>
     public IReadOnlyList<(ByteString Start, ByteString End)> PartsOf(ByteString start, ByteString end)
     {
-        if (!AreBesideV2)
+        if (!IsV1InV2Cluster)
             return [(start, end)];
         var parts = new List<(ByteString, ByteString)>();
         foreach (var own in BesideV2)
@@ -90,7 +90,7 @@ internal readonly struct TxnKeys
 
     private string? CheckPrefix(ByteString key)
     {
-        if (HavePrefix)
+        if (HasKeyspacePrefix)
         {
             return key.Length >= PrefixBytes && key[0] == TxnPrefix
                 ? null
@@ -98,7 +98,7 @@ internal readonly struct TxnKeys
                     + "as transactional keys of API mode v2 do";
         }
 
-        return AreBesideV2 && !key.IsEmpty && key[0] is RawKeySpace.RawPrefix or TxnPrefix
+        return IsV1InV2Cluster && !key.IsEmpty && key[0] is RawKeySpace.RawPrefix or TxnPrefix
             ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x', which API mode v2 reserves for keyspaces: "
                 + "use API V2 in the client, choose other keys, or use a cluster of API mode v1"
             : null;
@@ -109,14 +109,14 @@ internal readonly struct TxnKeys
         if (start.Length < PrefixBytes || start[0] != TxnPrefix || end.IsEmpty)
             return false;
         var keyspace = start.Span[..PrefixBytes];
-        return end.Span.StartsWith(keyspace) || IsNext(keyspace, end.Span) || KeyRanges.Compare(start, end) > 0;
+        return end.Span.StartsWith(keyspace) || IsNextKeyspace(keyspace, end.Span) || KeyRanges.Compare(start, end) > 0;
     }
 
     /// <summary>
     /// Returns whether <paramref name="end"/> is the start of the next keyspace. After the last keyspace, that is the byte after 'x', with or without
     /// zeros behind it.
     /// </summary>
-    private static bool IsNext(ReadOnlySpan<byte> keyspace, ReadOnlySpan<byte> end)
+    private static bool IsNextKeyspace(ReadOnlySpan<byte> keyspace, ReadOnlySpan<byte> end)
     {
         Span<byte> next = stackalloc byte[PrefixBytes];
         keyspace.CopyTo(next);
@@ -127,7 +127,7 @@ internal readonly struct TxnKeys
         return end.SequenceEqual(next) || (next[0] != TxnPrefix && end.SequenceEqual(next[..1]));
     }
 
-    private ReadOnlySpan<byte> UserKey(ByteString key) => HavePrefix ? key.Span[PrefixBytes..] : key.Span;
+    private ReadOnlySpan<byte> UserKey(ByteString key) => HasKeyspacePrefix ? key.Span[PrefixBytes..] : key.Span;
 
     private static ByteString RegionKeyOf(char first) => RegionKeys.FromTxnKey(ByteString.CopyFrom((byte)first));
 

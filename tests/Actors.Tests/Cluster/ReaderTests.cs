@@ -133,7 +133,7 @@ public sealed class ReaderTests
 
         public override IReadOnlyList<ByteString> Keys => [];
 
-        public override bool MeetsBlindWrites => false;
+        public override bool MayConflictWithBlindWrites => false;
 
         public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
         {

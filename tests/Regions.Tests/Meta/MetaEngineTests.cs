@@ -109,7 +109,7 @@ public sealed class MetaEngineTests : IDisposable
 
         // When the store starts its peers, it ignores the meta group's state and keeps its staged snapshot.
         Assert.DoesNotContain(PeerStates.ReadAll(receiver.Data, 1).Peers, p => p.RegionId == MetaRegion.Id);
-        Assert.DoesNotContain(PeerStates.Unstarted(receiver.Data, 1, new HashSet<ulong>()), p => p.RegionId == MetaRegion.Id);
+        Assert.DoesNotContain(PeerStates.FindUnstarted(receiver.Data, 1, new HashSet<ulong>()), p => p.RegionId == MetaRegion.Id);
         SnapshotInstallation.Record(receiver.Data, Meta, new ApplyingSnapshot { HardState = new HardState { Term = 6 }, Snapshot = at });
         using (var staged = StagedSnapshot.Find(receiver.Data, MetaRegion.Id, at.Index, at.Term)!)
             SnapshotInstallation.Finish(receiver.Data, MetaRegion.Id, staged);

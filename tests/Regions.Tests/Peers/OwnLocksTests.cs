@@ -18,17 +18,17 @@ public class OwnLocksTests
         var taken = Lock(7);
         Assert.Null(_locks.Of([_a]));
 
-        _locks.Take(Write(locked: [(_a, taken)]));
+        _locks.Record(Write(locked: [(_a, taken)]));
         Assert.Same(taken, Known(_a));
 
-        _locks.Take(Write(unlocked: [_a]));
+        _locks.Record(Write(unlocked: [_a]));
         Assert.Null(_locks.Of([_a]));
     }
 
     [Fact]
     public void A_key_is_known_to_have_no_lock_once_all_locks_are_known()
     {
-        _locks.Take(Write(locked: [(_a, Lock(7))]));
+        _locks.Record(Write(locked: [(_a, Lock(7))]));
         _locks.Compare(inRows: null);
         _locks.Compare(inRows: 2);
         Assert.Null(_locks.Of([_b]));
@@ -51,7 +51,7 @@ public class OwnLocksTests
     public void A_large_transaction_takes_no_more_memory_than_many_small_ones()
     {
         _locks.Compare(inRows: 0);
-        _locks.Take(Write(locked: [.. Enumerable.Range(0, 5000).Select(i => (ByteString.CopyFromUtf8($"{i}"), Lock(7)))]));
+        _locks.Record(Write(locked: [.. Enumerable.Range(0, 5000).Select(i => (ByteString.CopyFromUtf8($"{i}"), Lock(7)))]));
         Assert.False(_locks.IsInUse);
     }
 

@@ -76,7 +76,7 @@ internal abstract class TestDecision(Context context, string key) : LatchedReque
 
     public override IReadOnlyList<ByteString> Keys { get; } = [Requests.Bytes(key)];
 
-    public override bool MeetsBlindWrites => true;
+    public override bool MayConflictWithBlindWrites => true;
 
     public sealed override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock) => throw new NotSupportedException();
 
@@ -114,7 +114,7 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
         (_isSet, Steps) = ((region.IsInFlashback ? region.FlashbackStartTs : 0) == startTs, Steps + 1);
 
     public override LatchedStep Conclude(ulong? highestReadTs) =>
-        _isSet ? new LatchedStep.Write([], 0) : new LatchedStep.Guard(startTs);
+        _isSet ? new LatchedStep.Write([], 0) : new LatchedStep.SetFlashback(startTs);
 
     public override bool HasNextStep() => !_isSet && Steps < MaxSteps;
 
@@ -136,7 +136,7 @@ internal sealed class TestLock(Context context, string key, ulong startTs, TimeS
     /// <summary>If true, the request does not take the lock after it has waited for it, but tells the client to retry.</summary>
     public bool ComesAgain { get; init; }
 
-    public override bool IsToComeAgain => _isReleased;
+    public override bool ClientWillRetry => _isReleased;
 
     public override void Decide(MemoryStore store, Region region) =>
         _owner = store.Data.TryGetValue(Keys[0], out var owner) ? ulong.Parse(owner.ToStringUtf8()) : 0;

@@ -59,7 +59,7 @@ public sealed class PeerStatesTests : IDisposable
         Put(RegionOf(2, "a", "m"), PeerState.Normal, RegionState.InitialApplyState());
         Put(RegionOf(3, "z", ""), PeerState.Tombstone, null);
         Put(RegionOf(4, "", "a"), PeerState.Normal, RegionState.InitialApplyState());
-        var unstarted = Assert.Single(PeerStates.Unstarted(Engine, 1, known));
+        var unstarted = Assert.Single(PeerStates.FindUnstarted(Engine, 1, known));
         Assert.Equal((2ul, 102ul), (unstarted.RegionId, unstarted.Self.Id));
         Assert.Equal(RegionState.InitialLogIndex, unstarted.Apply!.AppliedIndex);
     }

@@ -48,7 +48,7 @@ public sealed class SafeTimestampsTests
         _peers[2].NoteDemand();
         Assert.True(_stores[2].Tick(now));
         Assert.Equal([(2ul, 1ul)], _wanted);
-        _stores[1].Want(now);
+        _stores[1].NoteDemand(now);
         Assert.True(_stores[1].Tick(now + TimeSpan.FromSeconds(59)));
         Assert.False(_stores[1].Tick(now + TimeSpan.FromSeconds(60)));
         Assert.False(_stores[2].Tick(now + TimeSpan.FromSeconds(60)));

@@ -77,7 +77,7 @@ internal sealed class SimReceiver
     private void OnSilence()
     {
         _store.World.Coverage.Count("snapshots: a chunk was lost");
-        if (_pull!.Silence() is { } why)
+        if (_pull!.CountTimeout() is { } why)
             Fail(why);
         else
             Ask();

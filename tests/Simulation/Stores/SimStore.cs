@@ -154,7 +154,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             to => Cluster.Network.SendRaft(this, to, []));
         _safeTimestamps = new SafeTimestamps(
             Id, Progress, Cluster.Settings.SafeTsInterval * World.Pick([3, 60]),
-            to => Cluster.Network.Send(this, to, store => store._mailbox.Post(() => store._safeTimestamps.Want(store.Now))),
+            to => Cluster.Network.Send(this, to, store => store._mailbox.Post(() => store._safeTimestamps.NoteDemand(store.Now))),
             (regionId, timestamp) => _router.GetValueOrDefault(regionId)?.Post(new PeerMessage.Resolve(timestamp)),
             (to, request) => Cluster.Network.Send(this, to, store => store.OnCheckLeader(Id, request)));
         if (World.IsTracing)
@@ -388,7 +388,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     void IStoreHost<SimPeer>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known)
     {
         var engine = Engine;
-        Slow(() => PeerStates.OfFailed(engine, Id, regionId, known), OrReopen(read => _peers!.StateRead((FailedPeerState)read)));
+        Slow(() => PeerStates.ReadFailedPeer(engine, Id, regionId, known), OrReopen(read => _peers!.StateRead((FailedPeerState)read)));
     }
 
     void IStoreHost<SimPeer>.RestartLater(PeerStart start, TimeSpan backoff) =>

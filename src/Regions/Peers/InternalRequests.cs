@@ -7,7 +7,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>A membership change that PD wants. It is not answered: PD sees the result in the next heartbeat.</summary>
-internal sealed class PlacedChange(Context context, ChangePeerV2 changes, IRegionEvents events)
+internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes, IRegionEvents events)
     : ChangePeersRequest(context, TimeSpan.MaxValue)
 {
     public override ChangePeerV2Request Changes { get; } = new()
@@ -24,7 +24,7 @@ internal sealed class PlacedChange(Context context, ChangePeerV2 changes, IRegio
 }
 
 /// <summary>A transfer of leadership that PD wants. PD sees from the next heartbeat's sender whether it succeeded.</summary>
-internal sealed class PlacedTransfer(Context context, MetaPeer to, IRegionEvents events)
+internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IRegionEvents events)
     : TransferLeaderRequest(context, TimeSpan.MaxValue)
 {
     public override MetaPeer To => to;
@@ -38,7 +38,7 @@ internal sealed class PlacedTransfer(Context context, MetaPeer to, IRegionEvents
 }
 
 /// <summary>A merge into another region that PD wants. PD sees the result from the heartbeats of both regions.</summary>
-internal sealed class PlacedMerge(Context context, Region target, IRegionEvents events) : MergeRequest(context, TimeSpan.MaxValue)
+internal sealed class PdMergeRequest(Context context, Region target, IRegionEvents events) : MergeRequest(context, TimeSpan.MaxValue)
 {
     public override Region Target => target;
 
@@ -51,7 +51,7 @@ internal sealed class PlacedMerge(Context context, Region target, IRegionEvents 
 }
 
 /// <summary>A split that PD wants, at region keys.</summary>
-internal sealed class PlacedSplit(Context context, IReadOnlyList<ByteString> keys, IRegionEvents events)
+internal sealed class PdSplitRequest(Context context, IReadOnlyList<ByteString> keys, IRegionEvents events)
     : SplitRequest(context, TimeSpan.MaxValue)
 {
     public override IReadOnlyList<ByteString> SplitKeys => keys;
@@ -65,7 +65,7 @@ internal sealed class PlacedSplit(Context context, IReadOnlyList<ByteString> key
 }
 
 /// <summary>A split that the region's leader wants, because the region is too large or has too many requests.</summary>
-internal sealed class OwnSplit(Context context, IReadOnlyList<ByteString> keys, SplitReason reason, IRegionEvents events)
+internal sealed class AutoSplitRequest(Context context, IReadOnlyList<ByteString> keys, SplitReason reason, IRegionEvents events)
     : SplitRequest(context, TimeSpan.MaxValue)
 {
     public override IReadOnlyList<ByteString> SplitKeys => keys;
