@@ -13,6 +13,9 @@ internal sealed record PdSettings(
     TimeSpan RestartBackoff,
     TimeSpan RestartBackoffMax)
 {
+    /// <summary>The id under which PD persists its events.</summary>
+    public const string PersistenceId = "pd";
+
     /// <summary>How often PD looks for regions to move.</summary>
     public TimeSpan ScheduleInterval { get; init; } = TimeSpan.FromMilliseconds(200);
 

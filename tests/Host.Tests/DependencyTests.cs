@@ -16,7 +16,8 @@ public class DependencyTests
     [InlineData("TiKvActors.Protocol", "Google.Protobuf", "Grpc.Core.Api")]
     [InlineData("TiKvActors.Raft", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf", "RocksDbSharp")]
-    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
+    [InlineData("TiKvActors.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf")]
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "TiKvActors.Regions", "Google.Protobuf")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
@@ -25,7 +26,7 @@ public class DependencyTests
         "TiKvActors.Actors",
         "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Regions", "TiKvActors.Transactions", "TiKvActors.Placement",
         "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding", "Akka.Cluster.Tools",
-        "Akka.Persistence", "Akka.Remote")]
+        "Akka.Persistence", "Akka.Remote", "TiKvActors.Meta")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData(
         "TiKvActors.Grpc",

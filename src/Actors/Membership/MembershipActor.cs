@@ -5,7 +5,7 @@ using Akka.Cluster;
 using Akka.Event;
 using Akka.Remote;
 using Google.Protobuf;
-using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;

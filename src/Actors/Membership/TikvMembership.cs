@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Configuration;
-using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Actors.Membership;

@@ -1,16 +1,13 @@
 using Akka.Actor;
 using Google.Protobuf;
-using TiKvActors.Actors.Journal;
-using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Placement.Members;
+using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
@@ -42,7 +39,8 @@ internal sealed partial class MetaGroup
     /// </summary>
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
 
-    private static readonly MetaQuery _lastPdEvent = new() { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = Pd.Id } };
+    private static readonly MetaQuery _lastPdEvent =
+        new() { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId } };
 
     private sealed class CheckMembers
     {

@@ -1,7 +1,6 @@
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Gateway;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
@@ -178,20 +177,22 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         Become(Serving);
         _failure = null;
+        var group = _settings.Meta.Members.Count > 0 ? MetaClient.Get(Context.System) : null;
         var node = new NodeState(opened.Engines, _extension.Snapshots, opened.StoresFile, _clock, _extension.Counters, _extension.Disk)
         {
             Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
             RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
             ReportRemoval = _extension.ReportRemoval,
+            Identity = group?.Identity,
+            FindMemberAt = address => group?.MemberAt(address),
             StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
             MemberAcceptance = opened.MemberId is null ? Acceptance.Given : Acceptance.Awaited,
         };
         Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, _extension.FreeSpace, _extension.Disk), "disk");
         if (opened.MemberId is { } member)
             node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");
-        else if (_settings.Meta.Members.Count > 0)
+        else if (node.Identity is { } identity)
         {
-            var identity = MetaClient.Get(Context.System).Identity;
             identity.SetCluster(opened.Engines.Ident?.ClusterId ?? 0);
             identity.SetGroup(0, []);
         }

@@ -5,9 +5,9 @@ using Akka.Event;
 using Akka.Pattern;
 using Akka.Persistence;
 using Google.Protobuf;
-using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Meta;
 using TiKvActors.Placement;
-using TiKvActors.Placement.Members;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
@@ -34,8 +34,6 @@ internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> Incarnat
 /// </summary>
 internal sealed class Pd : UntypedPersistentActor, IWithTimers
 {
-    public const string Id = "pd";
-
     /// <summary>Asks PD to shut down and to persist its release, so that its successor doesn't have to wait for the lease to expire.</summary>
     public sealed class Release
     {
@@ -117,7 +115,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
     }
 
-    public override string PersistenceId => Id;
+    public override string PersistenceId => PdSettings.PersistenceId;
 
     public ITimerScheduler Timers { get; set; } = null!;
 

@@ -42,6 +42,12 @@ internal sealed class NodeState(
     /// <summary>Reports, once, that the store has been removed from the cluster. Called on any thread.</summary>
     public required Action<string> ReportRemoval { get; init; }
 
+    /// <summary>The cluster that the node belongs to; null if the cluster has no meta group.</summary>
+    public required NodeIdentity? Identity { get; init; }
+
+    /// <summary>Returns the id of the meta group's member at an address; null if this node knows of none.</summary>
+    public required Func<string, ulong?> FindMemberAt { get; init; }
+
     /// <summary>This node's member of the meta group; null if it has none.</summary>
     public IActorRef? MetaGroup { get; set; }
 

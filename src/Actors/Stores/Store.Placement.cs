@@ -1,6 +1,5 @@
 using Akka.Actor;
 using Akka.Cluster;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
@@ -354,7 +353,7 @@ internal sealed partial class Store
     private void EndRemoved(string why)
     {
         var directory = _node.Engines.Directory;
-        var member = _settings.Meta.Members.Count > 0 && MetaClient.Get(Context.System).MemberAt(_address) is { } self
+        var member = _node.FindMemberAt(_address) is { } self
             ? $". The directory also contains member {self} of the meta group: replace it first, with ./tkv ctl member replace {self} NEW-ID HOST:PORT"
             : "";
         End($"{why}. Its data directory {directory} cannot be used again: start the node with an empty directory, "

@@ -1,5 +1,4 @@
 using Akka.Actor;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Peers;
@@ -55,8 +54,7 @@ internal sealed partial class Store : PeerSupervisor
     {
         OpenServices(ident.ClusterId, ident.StoreId, ident.ApiVersion, _node.Counters, _pd);
         _services.KeyKind = _node.Engines.KeyKind;
-        if (_settings.Meta.Members.Count > 0)
-            MetaClient.Get(Context.System).Identity.SetCluster(ident.ClusterId);
+        _node.Identity?.SetCluster(ident.ClusterId);
         _log.NodeOpened(_node.Engines.Directory, ident.StoreId, ident.ClusterId);
         Become(Loading);
         var engine = _node.Engines.Data;

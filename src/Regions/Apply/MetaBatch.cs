@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using TiKvActors.Regions.Meta;
+using TiKvActors.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 

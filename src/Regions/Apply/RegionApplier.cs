@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
@@ -7,7 +8,6 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;

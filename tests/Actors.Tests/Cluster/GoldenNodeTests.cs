@@ -1,8 +1,7 @@
 using System.Text;
 using Akka.Actor;
 using Google.Protobuf;
-using TiKvActors.Actors.Journal;
-using TiKvActors.Actors.Placement;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -75,8 +74,8 @@ public sealed class GoldenNodeTests
     /// </summary>
     private static async Task GivePdItsEventsAsync(TestNode node)
     {
-        var append = new MetaCommand.Types.AppendEvents { PersistenceId = Pd.Id };
-        append.Events.Add(node.Tikv.Engines!.Journal.ReadEvents(Pd.Id, 1, long.MaxValue, long.MaxValue).Select(e => new MetaEvent
+        var append = new MetaCommand.Types.AppendEvents { PersistenceId = PdSettings.PersistenceId };
+        append.Events.Add(node.Tikv.Engines!.Journal.ReadEvents(PdSettings.PersistenceId, 1, long.MaxValue, long.MaxValue).Select(e => new MetaEvent
         {
             SequenceNr = e.SequenceNr,
             SerializerId = e.SerializerId,
@@ -85,7 +84,7 @@ public sealed class GoldenNodeTests
             Timestamp = e.Timestamp,
             Payload = ByteString.CopyFrom(e.Payload.Span),
         }));
-        await MetaClient.Get(node.System).ExecuteAsync(Pd.Id, new MetaCommand { AppendEvents = append });
+        await MetaClient.Get(node.System).ExecuteAsync(PdSettings.PersistenceId, new MetaCommand { AppendEvents = append });
     }
 
     /// <summary>

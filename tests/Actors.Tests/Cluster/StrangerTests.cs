@@ -1,5 +1,4 @@
 using TiKvActors.Protocol;
-using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 

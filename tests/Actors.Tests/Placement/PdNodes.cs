@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Akka.Pattern;
 using Google.Protobuf;
-using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Persistence.RocksDb;
@@ -81,13 +81,13 @@ internal static class PdNodes
     {
         var read = new MetaQuery.Types.ReadEvents
         {
-            PersistenceId = Pd.Id,
+            PersistenceId = PdSettings.PersistenceId,
             FromSequenceNr = 1,
             ToSequenceNr = long.MaxValue,
             MaxEvents = long.MaxValue,
             MaxBytes = 1 << 20,
         };
-        var answer = await MetaClient.Get(node.System).QueryAsync(Pd.Id, new MetaQuery { ReadEvents = read });
+        var answer = await MetaClient.Get(node.System).QueryAsync(PdSettings.PersistenceId, new MetaQuery { ReadEvents = read });
         Assert.False(answer.More);
         var codec = new PayloadCodec((ExtendedActorSystem)node.System);
         return [.. answer.Events.Select(e => (IMessage)codec.Decode(e.Payload.Memory, e.SerializerId, e.SerializerManifest))];

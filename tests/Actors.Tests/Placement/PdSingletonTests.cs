@@ -3,7 +3,7 @@ using System.Text;
 using Akka.Actor;
 using Akka.Cluster;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Actors.Tests.Journal;
+using TiKvActors.Actors.Tests.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using Xunit.Abstractions;

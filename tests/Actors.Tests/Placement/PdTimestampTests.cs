@@ -1,9 +1,9 @@
 using Akka.Actor;
 using Akka.Persistence;
-using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Actors.Tests.Journal;
+using TiKvActors.Actors.Tests.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
@@ -54,14 +54,14 @@ public sealed class PdTimestampTests : IAsyncLifetime
     {
         var pd = _nodes[0].StartPd();
         await pd.TimestampAsync(await pd.ClusterIdAsync());
-        var read = new MetaQuery { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = Pd.Id } };
+        var read = new MetaQuery { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId } };
         foreach (var node in _nodes)
         {
             var group = MetaClient.Get(node.System);
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    var last = (await group.QueryAsync(Pd.Id, read)).HighestSequenceNr;
+                    var last = (await group.QueryAsync(PdSettings.PersistenceId, read)).HighestSequenceNr;
                     var now = group.Clock.Now;
                     return group.PdJournal.StoredBy(last) < now;
                 },
@@ -172,7 +172,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
             SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
         }
 
-        public override string PersistenceId => Pd.Id;
+        public override string PersistenceId => PdSettings.PersistenceId;
 
         protected override void OnRecover(object message)
         {

@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Persistence;
-using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Meta;
 
 namespace TiKvActors.Actors.Tests.Placement;
 

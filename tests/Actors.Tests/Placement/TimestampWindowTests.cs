@@ -1,4 +1,4 @@
-using TiKvActors.Actors.Tests.Journal;
+using TiKvActors.Actors.Tests.Meta;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Placement;

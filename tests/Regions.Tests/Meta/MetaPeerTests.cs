@@ -1,9 +1,10 @@
 using Google.Protobuf;
-using TiKvActors.Regions.Tests.Peers;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Regions.Tests.Peers;
 using TiKvActors.Storage;
+using TiKvActors.Tests.Shared;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 
 namespace TiKvActors.Regions.Tests.Meta;

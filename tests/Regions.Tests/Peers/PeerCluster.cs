@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using TiKvActors.Regions.Tests.Meta;
+using TiKvActors.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Deadlockpb;
@@ -10,10 +10,10 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Tests.Shared;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 

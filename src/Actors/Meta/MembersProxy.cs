@@ -1,0 +1,51 @@
+using Akka.Actor;
+using TiKvActors.Meta;
+using TiKvActors.Protocol;
+using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
+
+namespace TiKvActors.Actors.Meta;
+
+/// <summary>
+/// The actor <c>/user/tikv/members</c>, which runs on every node. It forwards administrative requests to the meta group, because administrative
+/// clients know nodes, but not the group's members.
+/// </summary>
+internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
+{
+    public static Props Props(MetaSettings settings) => Akka.Actor.Props.Create(() => new MembersProxy(settings));
+
+    protected override void OnReceive(object message)
+    {
+        if (message is not MetaMembersRequest request)
+        {
+            Unhandled(message);
+            return;
+        }
+
+        if (settings.Members.Count == 0)
+            Sender.Tell(NoGroup());
+        else
+            AskAsync(MetaClient.Get(Context.System), request, settings.Members).PipeTo(Sender, Self);
+    }
+
+    private static MetaMembersResponse NoGroup() => new()
+    {
+        Verdict = Verdict.Refused,
+        Why = "this node does not know the meta group: its tikv.meta.members is empty",
+    };
+
+    private static async Task<MetaMembersResponse> AskAsync(
+        MetaClient group, MetaMembersRequest request, IReadOnlyList<MetaMember> listed)
+    {
+        try
+        {
+            var response = await group.AskAboutMembersAsync(request).ConfigureAwait(false);
+            foreach (var member in response.Members)
+                member.Listed = listed.Any(m => m.Id == member.Id && m.Address == member.Address);
+            return response;
+        }
+        catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
+        {
+            return new MetaMembersResponse { Verdict = Verdict.Unknown, Why = e.Message };
+        }
+    }
+}

@@ -1,0 +1,252 @@
+using Akka.Actor;
+using Akka.Remote;
+using Google.Protobuf;
+using TiKvActors.Meta;
+using TiKvActors.Placement;
+using TiKvActors.Protocol;
+using TiKvActors.Regions;
+
+namespace TiKvActors.Actors.Meta;
+
+/// <summary>Sends requests to the meta group, from any node. Calls with the same persistence id are answered in order. Thread-safe.</summary>
+internal sealed class MetaClient : IExtension
+{
+    private readonly IActorRef _caller;
+    private readonly TimeSpan _patience;
+    private readonly MemberBook _book;
+
+    private MetaClient(ExtendedActorSystem system)
+    {
+        var settings = TikvSettings.ReadMeta(system.Settings.Config);
+        if (settings.Members.Count == 0)
+            throw new ArgumentException("tikv.meta.members is empty: a replicated journal needs a meta group");
+        var self = $"{system.Provider.DefaultAddress.Host}:{system.Provider.DefaultAddress.Port}";
+        // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
+        _patience = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
+        PdJournal = new JournalWatch(() => Clock.Now);
+        _book = new MemberBook(settings.Members, settings.DataDirectory, system.Log);
+        if (settings.DataDirectory.Length == 0)
+            Identity.SetGroup(0, []);
+        _caller = system.SystemActorOf(Caller.Props(settings, _book, Identity, self), "tikv-meta-client");
+    }
+
+    /// <summary>The cluster that the node belongs to.</summary>
+    public NodeIdentity Identity { get; } = new();
+
+    /// <summary>The clock of <see cref="PdJournal"/>, and of PD on this node.</summary>
+    public MonotonicClock Clock { get; } = new(TimeProvider.System);
+
+    /// <summary>What this node's member of the group knows about PD's journal.</summary>
+    public JournalWatch PdJournal { get; }
+
+    /// <summary>The members of the group, as far as this node knows. Never empty.</summary>
+    public IReadOnlyList<MetaMember> Members => _book.Current.Members;
+
+    /// <returns>The id of the member at this address; null if this node knows of none.</returns>
+    public ulong? MemberAt(string address) => Members.FirstOrDefault(m => m.Address == address)?.Id;
+
+    /// <summary>The newest known table of members. Its revision is 0 until the first change.</summary>
+    public MetaMemberBook Book => _book.Current.Book;
+
+    /// <summary>Updates the table of members with the one that this node's member has read from its rows.</summary>
+    public void Learn(MetaMemberBook book)
+    {
+        if (_book.Learn(book))
+            _caller.Tell(Caller.MembersChanged.Instance);
+    }
+
+    /// <summary>Records that a member was reached at this address, even if the table has a different one.</summary>
+    /// <returns>Whether this changed the member list.</returns>
+    public bool Found(ulong memberId, string address)
+    {
+        if (!_book.Found(memberId, address))
+            return false;
+        _caller.Tell(Caller.MembersChanged.Instance);
+        return true;
+    }
+
+    /// <summary>Reports that this node's member accepts requests from now on.</summary>
+    public void Opened() => _caller.Tell(Caller.MemberOpened.Instance);
+
+    /// <exception cref="ArgumentException">The configured list of members is empty.</exception>
+    public static MetaClient Get(ActorSystem system) => system.WithExtension<MetaClient, Provider>();
+
+    /// <exception cref="FencedException"/>
+    /// <exception cref="MetaGroupException">There was no answer in time, or the group refused the command.</exception>
+    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    public async Task ExecuteAsync(string persistenceId, MetaCommand command)
+    {
+        var result = await ResultOfAsync(persistenceId, command).ConfigureAwait(false);
+        if (result.KindCase != MetaResult.KindOneofCase.Done)
+            throw Unexpected(persistenceId, result);
+    }
+
+    /// <returns>False if the record has a different revision. It is then unchanged.</returns>
+    /// <exception cref="MetaGroupException">There was no answer in time, or the group refused the command.</exception>
+    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    public async Task<bool> PutRecordAsync(string name, ulong expectedRevision, ByteString value)
+    {
+        var put = new MetaCommand.Types.PutRecord { Name = name, ExpectedRevision = expectedRevision, Value = value };
+        var result = await ResultOfAsync(name, new MetaCommand { PutRecord = put }).ConfigureAwait(false);
+        return result.KindCase switch
+        {
+            MetaResult.KindOneofCase.Done => true,
+            MetaResult.KindOneofCase.Conflict => false,
+            _ => throw Unexpected(name, result),
+        };
+    }
+
+    /// <returns>The record; null if there is none.</returns>
+    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    public async Task<MetaRecord?> ReadRecordAsync(string name)
+    {
+        var query = new MetaQuery { ReadRecord = new MetaQuery.Types.ReadRecord { Name = name } };
+        return (await QueryAsync(name, query).ConfigureAwait(false)).Record;
+    }
+
+    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    public async Task<MetaAnswer> QueryAsync(string persistenceId, MetaQuery query) =>
+        (await CallAsync(persistenceId, new MetaRequest { Query = query }).ConfigureAwait(false)).Answer;
+
+    /// <summary>Sends an administrative request about the group's members to the leader, and returns its answer.</summary>
+    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    public async Task<MetaMembersResponse> AskAboutMembersAsync(MetaMembersRequest request) =>
+        (await CallAsync("ctl/members", new MetaRequest { Members = request }).ConfigureAwait(false)).Members;
+
+    private async Task<MetaResult> ResultOfAsync(string key, MetaCommand command) =>
+        (await CallAsync(key, new MetaRequest { Command = command }).ConfigureAwait(false)).Result;
+
+    private static MetaGroupException Unexpected(string key, MetaResult result) => result.KindCase switch
+    {
+        MetaResult.KindOneofCase.Fenced => new FencedException(
+            $"another incarnation of {key} has written events up to number {result.Fenced.HighestSequenceNr}"
+            + (result.Fenced.Writer.Length == 0 ? "" : $" (writer {result.Fenced.Writer})")),
+        MetaResult.KindOneofCase.Invalid => new MetaGroupException($"the meta group refused a command of {key}: {result.Invalid.Why}"),
+        var other => new MetaGroupException($"the meta group sent an unknown result, {other}, to {key}: it may be newer than this program"),
+    };
+
+    private Task<MetaResponse> CallAsync(string persistenceId, MetaRequest request) =>
+        _caller.Ask<MetaResponse>(new Caller.Call(persistenceId, request), _patience);
+
+    public sealed class Provider : ExtensionIdProvider<MetaClient>
+    {
+        public override MetaClient CreateExtension(ExtendedActorSystem system) => new(system);
+    }
+
+    /// <summary>
+    /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in answers, connection changes and the time.
+    /// </summary>
+    private sealed class Caller : UntypedActor, IWithTimers
+    {
+        public sealed record Call(string PersistenceId, MetaRequest Request);
+
+        public sealed class MembersChanged
+        {
+            public static readonly MembersChanged Instance = new();
+        }
+
+        public sealed class MemberOpened
+        {
+            public static readonly MemberOpened Instance = new();
+        }
+
+        private sealed class Due
+        {
+            public static readonly Due Instance = new();
+        }
+
+        private readonly MonotonicClock _clock = new(TimeProvider.System);
+        private readonly MetaCalls<IActorRef> _calls;
+        private readonly MemberBook _book;
+        private readonly NodeIdentity _identity;
+        private readonly string _address;
+        private TimeSpan? _due;
+
+        public Caller(MetaSettings settings, MemberBook book, NodeIdentity identity, string address)
+        {
+            (_book, _identity, _address) = (book, identity, address);
+            var members = book.Current.Members;
+            var nearest = 0;
+            for (var i = 0; i < members.Count; i++)
+            {
+                if (members[i].Address == address)
+                    nearest = i;
+            }
+
+            _calls = new MetaCalls<IActorRef>(members, nearest, settings.Calls);
+        }
+
+        public ITimerScheduler Timers { get; set; } = null!;
+
+        public static Props Props(MetaSettings settings, MemberBook book, NodeIdentity identity, string address) =>
+            Akka.Actor.Props.Create(() => new Caller(settings, book, identity, address));
+
+        protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(RemotingLifecycleEvent));
+
+        protected override void PostStop() => Context.System.EventStream.Unsubscribe(Self);
+
+        protected override void OnReceive(object message)
+        {
+            var now = _clock.Now;
+            switch (message)
+            {
+                case Call call:
+                    _calls.Start(call.PersistenceId, call.Request, Sender, now);
+                    break;
+                case MetaResponse response:
+                    // Update the members first: the answer may name a leader that only the newer table contains.
+                    if (response.Book is { } book && _book.Learn(book))
+                        _calls.SetMembers(_book.Current.Members);
+                    _calls.Receive(response, now);
+                    break;
+                case MembersChanged:
+                    _calls.SetMembers(_book.Current.Members);
+                    break;
+                case MemberOpened:
+                    _calls.Opened(_address, now);
+                    break;
+                case AssociatedEvent e:
+                    _calls.Found(Show(e.RemoteAddress));
+                    break;
+                case AssociationEvent e and (DisassociatedEvent or AssociationErrorEvent):
+                    _calls.Lost(Show(e.RemoteAddress), now);
+                    break;
+                case RemotingLifecycleEvent:
+                    return;
+                case Due:
+                    _due = null;
+                    _calls.Advance(now);
+                    break;
+                default:
+                    Unhandled(message);
+                    return;
+            }
+
+            foreach (var attempt in _calls.Attempts)
+            {
+                attempt.Request.BookRevision = _book.Current.Book.Revision;
+                attempt.Request.GroupId = _identity.GroupId;
+                Context.ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName)).Tell(attempt.Request, Self);
+            }
+
+            _calls.Attempts.Clear();
+            foreach (var outcome in _calls.Outcomes)
+                outcome.Caller.Tell(outcome.Response ?? (object)new Status.Failure(outcome.Failure));
+            _calls.Outcomes.Clear();
+            Schedule(now);
+        }
+
+        private static string Show(Address address) => $"{address.Host}:{address.Port}";
+
+        private void Schedule(TimeSpan now)
+        {
+            if (_calls.NextEvent is not { } next || next == _due)
+                return;
+            _due = next;
+            Timers.StartSingleTimer("due", Due.Instance, next > now ? next - now : TimeSpan.Zero);
+        }
+    }
+}

@@ -1,0 +1,454 @@
+using Akka.Actor;
+using Google.Protobuf;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Placement;
+using TiKvActors.Meta;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions;
+using TiKvActors.Storage;
+using TiKvActors.Tests.Shared;
+using Command = TiKvActors.Protocol.MetaCommand.Types;
+using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
+using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
+
+namespace TiKvActors.Actors.Tests.Meta;
+
+/// <summary>
+/// Tests adding, replacing and removing members of the meta group while it serves requests, on nodes with real remoting and directories.
+/// </summary>
+public sealed class MemberChangeTests : IAsyncLifetime
+{
+    private const string Config = """
+        tikv.region.log-compaction-threshold = 16 KiB
+        tikv.region.log-limit = 64 KiB
+        tikv.meta.member-check-interval = 100ms
+        """;
+
+    private MetaNodes _nodes = new(Config);
+    private long _written;
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+
+    /// <summary>The new member waits until it is added. It receives everything that was written before, and counts towards the majority.</summary>
+    [Fact]
+    public async Task Fourth_member_is_added_while_writes_and_PD_continue()
+    {
+        _nodes[0].RunsPd = true;
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 5);
+        var pd = _nodes[0].System.ActorSelection("/user/tikv/pd");
+        var cluster = await pd.ClusterIdAsync();
+        var four = _nodes.Add(4);
+        four.Start();
+        await Eventually.TrueAsync(() => four.Log.Of("TKA421").Count > 0, "the new node is told to wait");
+        Assert.Contains($"./tkv ctl member add 4 {four.Tikv.Address}", four.Log.Of("TKA421")[0], StringComparison.Ordinal);
+        Assert.False(four.Tikv.Engines!.MetaMembership!.Added);
+
+        var add = MemberChanges.Add(4, four.Tikv.Address);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[1], add)).Verdict);
+        await BecomesAsync(4, Role.Voter, async () =>
+        {
+            await WriteAsync(_nodes[2], 1);
+            await pd.AllocateIdAsync(cluster);
+        });
+        // A repeated request is accepted, too, whichever node receives it.
+        var again = await AskAsync(four, add);
+        Assert.Equal((Verdict.Accepted, 4), (again.Verdict, again.Members.Count));
+        Assert.Equal([true, true, true, true], again.Members.Select(m => m.Listed));
+        Assert.Equal([true, true, true, false], (await AskAsync(_nodes[0], add)).Members.Select(m => m.Listed));
+        await WriteAsync(four, 1);
+        await AllAreEqualAsync(_nodes);
+        var url = Member.PeerUrlOf(four.Tikv.Address);
+        await Eventually.TrueAsync(
+            async () => (await pd.AskPdAsync<GetMembersResponse>(new GetMembersRequest { Header = new RequestHeader() }))
+                .Members.Any(m => m.PeerUrls.Contains(url)),
+            "PD names the new one to clients");
+
+        // One of the four members stops. A majority needs the remaining three, including the new one.
+        await _nodes[2].StopAsync();
+        await WriteAsync(four, 1);
+        await pd.AllocateIdAsync(cluster);
+    }
+
+    [Fact]
+    public async Task Leader_is_removed_from_the_group_and_its_node_keeps_running()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 3);
+        var leader = await LeaderAsync();
+        var id = (ulong)leader.Number;
+        Assert.Equal(Verdict.Accepted, (await AskAsync(leader, MemberChanges.Remove(id))).Verdict);
+        await BecomesAsync(id, Role.Removed, () => WriteAsync(leader, 1));
+        await Eventually.TrueAsync(
+            () => State(leader) is PeerState.Tombstone && leader.Log.Of("TKA425").Count > 0, "the removed member has gone");
+        await WriteAsync(leader, 1);
+        await leader.StopAsync();
+        leader.Start();
+        // The removed node finds the other members, but they do not add it again.
+        await WriteAsync(leader, 1);
+        await Eventually.TrueAsync(() => leader.Log.Of("TKA425").Count > 1, "it says once more that it was removed");
+        Assert.Equal(PeerState.Tombstone, State(leader));
+        var again = await AskAsync(leader, MemberChanges.Add(id, leader.Tikv.Address));
+        Assert.Contains("cannot be used again", again.Why, StringComparison.Ordinal);
+        Assert.Equal(Verdict.NotFound, (await AskAsync(leader, MemberChanges.Remove(9))).Verdict);
+
+        // The group has two members left, and a majority needs both.
+        var away = _nodes.First(n => n != leader && n.IsRunning);
+        await away.StopAsync();
+        var last = _nodes.First(n => n != leader && n.IsRunning);
+        await Eventually.TrueAsync(
+            async () => (await AskAsync(last, MemberChanges.Remove((ulong)away.Number))).Verdict == Verdict.Unknown,
+            "there is no majority");
+    }
+
+    /// <summary>
+    /// A member that returns with the same id and an empty directory is refused for ever. A member with another id takes its place, at its address.
+    /// </summary>
+    [Fact]
+    public async Task Member_that_lost_its_directory_is_replaced_by_one_with_another_id()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 3);
+        var lost = _nodes[2];
+        await lost.StopAsync();
+        Directory.Delete(lost.DataDirectory, true);
+        await Eventually.TrueAsync(
+            async () => (await ListAsync(_nodes[0]))?.Single(m => m.Id == 3).Answers == false, "the lost member is missed");
+        var refused = await AskAsync(_nodes[0], MemberChanges.Remove(2));
+        Assert.Equal(Verdict.Refused, refused.Verdict);
+        Assert.Contains("no majority would be left", refused.Why, StringComparison.Ordinal);
+
+        var four = _nodes.Add(4, port: lost.Port);
+        var address = $"127.0.0.1:{lost.Port}";
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[1], MemberChanges.Replace(3, 4, address))).Verdict);
+        four.Start();
+        await BecomesAsync(3, Role.Removed, () => WriteAsync(_nodes[0], 1));
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(four, 1));
+        await _nodes[0].StopAsync();
+        await WriteAsync(four, 1);
+        _nodes[0].Start();
+        await AllAreEqualAsync([_nodes[0], _nodes[1], four]);
+
+        // Start member 4 with the original member list, which names member 3 at this address.
+        await four.StopAsync();
+        var list = four.Config;
+        four.Config = _nodes.Config;
+        four.Start();
+        await _nodes[0].StopAsync();
+        await WriteAsync(four, 1);
+        _nodes[0].Start();
+
+        // Member 4 loses its directory as well.
+        await four.StopAsync();
+        Directory.Delete(four.DataDirectory, true);
+        four.Config = list;
+        four.Start();
+        await Eventually.TrueAsync(() => four.Log.Of("TKA404").Count > 0, "the lost member hears that it is refused");
+        Assert.Contains("./tkv ctl member replace 4", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
+        Assert.Null(State(four));
+        await WriteAsync(_nodes[0], 1);
+
+        // A directory that was refused as member 4 can still become member 5.
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Replace(4, 5, address))).Verdict);
+        await four.StopAsync();
+        four.Config = list.Replace("\"4@", "\"5@", StringComparison.Ordinal);
+        four.Start();
+        await BecomesAsync(5, Role.Voter, () => WriteAsync(four, 1));
+    }
+
+    /// <summary>
+    /// Only one member of the original configuration is left, and it is stopped, too. The members that were added later are a majority, and nodes
+    /// with the original member list find them.
+    /// </summary>
+    [Fact]
+    public async Task Nodes_with_the_original_member_list_find_the_members_that_were_added_later()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 3);
+        var (four, five, user) = (_nodes.Add(4), _nodes.Add(5), _nodes.Add(6, isMember: false));
+        foreach (var node in new[] { four, five, user })
+        {
+            node.Start();
+            await node.Tikv.Started;
+        }
+
+        foreach (var (old, next) in new[] { (_nodes[0], four), (_nodes[1], five) })
+        {
+            var replace = MemberChanges.Replace((ulong)old.Number, (ulong)next.Number, next.Tikv.Address);
+            Assert.Equal(Verdict.Accepted, (await AskAsync(user, replace)).Verdict);
+            await BecomesAsync((ulong)next.Number, Role.Voter, () => WriteAsync(user, 1));
+            await BecomesAsync((ulong)old.Number, Role.Removed, () => WriteAsync(user, 1));
+            await old.StopAsync();
+        }
+
+        await WriteAsync(user, 1);
+        await Eventually.TrueAsync(
+            () => File.Exists(Path.Combine(user.DataDirectory, "members")) && MetaClient.Get(user.System).Members.All(m => m.Id >= 3),
+            "the node that only uses the group knows its members");
+        await _nodes.StopAsync();
+        foreach (var node in new[] { four, five, user })
+        {
+            node.Config = _nodes.Config;
+            node.Start();
+        }
+
+        await WriteAsync(user, 1);
+        await WriteAsync(four, 1);
+        await AllAreEqualAsync([four, five]);
+        var seen = await Eventually.NotNullAsync(() => ListAsync(user), "the group says whom it has");
+        Assert.Equal([Role.Removed, Role.Removed, Role.Voter, Role.Voter, Role.Voter], seen.Select(m => m.Role));
+        _nodes[2].Start();
+        await AllAreEqualAsync([_nodes[2], four, five]);
+    }
+
+    [Fact]
+    public async Task Only_member_of_a_group_is_replaced()
+    {
+        await _nodes.DisposeAsync();
+        _nodes = new MetaNodes(Config, members: 1);
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 3);
+        Assert.Contains("last voter", (await AskAsync(_nodes[0], MemberChanges.Remove(1))).Why, StringComparison.Ordinal);
+        var two = _nodes.Add(2);
+        two.Start();
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Replace(1, 2, two.Tikv.Address))).Verdict);
+        await BecomesAsync(1, Role.Removed, () => WriteAsync(_nodes[0], 1));
+        await _nodes[0].StopAsync();
+        await WriteAsync(two, 1);
+        await two.StopAsync();
+        two.Start();
+        await WriteAsync(two, 1);
+    }
+
+    /// <summary>
+    /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of its members are stopped.
+    /// </summary>
+    [Fact]
+    public async Task Group_grows_from_three_members_to_five_and_shrinks_again()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 3);
+        var (four, five) = (_nodes.Add(4), _nodes.Add(5));
+        four.Start();
+        // Node 5 is added before it starts.
+        var added = await Task.WhenAll(
+            AskAsync(_nodes[1], MemberChanges.Add(4, four.Tikv.Address)),
+            AskAsync(_nodes[2], MemberChanges.Add(5, $"127.0.0.1:{five.Port}")));
+        Assert.All(added, a => Assert.Equal(Verdict.Accepted, a.Verdict));
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
+        five.Start();
+        await BecomesAsync(5, Role.Voter, () => WriteAsync(_nodes[0], 1));
+        await AllAreEqualAsync(_nodes);
+        foreach (var away in new[] { new[] { _nodes[0], four }, [five, _nodes[1]] })
+        {
+            await Task.WhenAll(away.Select(n => n.StopAsync()));
+            await WriteAsync(_nodes[2], 2);
+            foreach (var node in away)
+                node.Start();
+        }
+
+        await AllAreEqualAsync(_nodes);
+        await Eventually.TrueAsync(
+            async () => await ListAsync(four) is { } list && list.All(m => m.Answers), "the leader has heard from all of them");
+        // Removals work whichever member leads, and whichever member receives the request.
+        var removed = await Task.WhenAll(
+            AskAsync(four, MemberChanges.Remove(4)),
+            AskAsync(_nodes[0], MemberChanges.Remove(5)),
+            AskAsync(five, MemberChanges.Remove(5)));
+        Assert.All(removed, r => Assert.Equal((Verdict.Accepted, ""), (r.Verdict, r.Why)));
+        await BecomesAsync(4, Role.Removed, () => WriteAsync(four, 1));
+        await BecomesAsync(5, Role.Removed, () => WriteAsync(five, 1));
+        await AllAreEqualAsync(_nodes.Take(3));
+        await _nodes[1].StopAsync();
+        await WriteAsync(four, 1);
+    }
+
+    /// <summary>The new member fails before it has received any data. Its node reopens its engines after each failure.</summary>
+    [Fact]
+    public async Task Member_that_fails_right_after_its_admission_becomes_a_voter_in_the_end()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 3);
+        var four = _nodes.Add(4);
+        four.Start();
+        await four.Tikv.Started;
+        var failures = 0;
+        four.Tikv.FailPoints.Set(StoreFailPoints.BeforePeerCreation, () =>
+        {
+            Interlocked.Increment(ref failures);
+            throw new IOException("the test's");
+        });
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict);
+        await Eventually.TrueAsync(() => Volatile.Read(ref failures) >= 2, "it has failed with and without having failed before");
+        Assert.Equal(Role.Learner, (await ListAsync(_nodes[0]))!.Single(m => m.Id == 4).Role);
+        four.Tikv.FailPoints.Clear(StoreFailPoints.BeforePeerCreation);
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
+        await AllAreEqualAsync(_nodes);
+    }
+
+    /// <summary>A node that starts at a new address tells the other members.</summary>
+    [Fact]
+    public async Task Added_member_that_restarts_at_another_address_is_found()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 1);
+        var four = _nodes.Add(4);
+        four.Start();
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict);
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
+        await four.StopAsync();
+        var moved = _nodes.Add(4);
+        moved.Start();
+        await Eventually.TrueAsync(
+            async () => (await ListAsync(_nodes[1]))?.Single(m => m.Id == 4) is { Answers: true } member
+                && member.Address == moved.Tikv.Address,
+            "the others find it");
+        await WriteAsync(moved, 1);
+        await AllAreEqualAsync([_nodes[0], _nodes[1], _nodes[2], moved]);
+    }
+
+    /// <summary>
+    /// No member was ever added or removed, so the group has no table of members yet. The other members' configured lists name the old address.
+    /// </summary>
+    [Fact]
+    public async Task Member_that_moves_is_found_and_listed_though_members_never_changed()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 1);
+        var moved = _nodes[2];
+        await moved.StopAsync();
+        var port = TestCluster.FreePorts(1)[0];
+        moved.Config = _nodes.Config.Replace($":{moved.Port}\"", $":{port}\"", StringComparison.Ordinal);
+        moved.Port = port;
+        moved.Start();
+        await Eventually.TrueAsync(
+            async () => (await ListAsync(_nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member && member.Address == moved.Tikv.Address,
+            "the other members find it");
+        await WriteAsync(moved, 1);
+        await AllAreEqualAsync(_nodes);
+    }
+
+    /// <summary>
+    /// Two of the three members move. The group's table of members names their old addresses, and only a majority can change it, so they have to find
+    /// each other first.
+    /// </summary>
+    [Fact]
+    public async Task Members_that_move_together_find_each_other_by_their_configured_lists()
+    {
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 1);
+        // The first change creates the table of members. Member 4 never starts.
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, "127.0.0.1:1"))).Verdict);
+        await AllAreEqualAsync(_nodes);
+        await _nodes.StopAsync();
+        var list = _nodes.Config;
+        foreach (var (node, port) in _nodes.Take(2).Zip(TestCluster.FreePorts(2)))
+        {
+            list = list.Replace($":{node.Port}\"", $":{port}\"", StringComparison.Ordinal);
+            node.Port = port;
+            // Whether this file was written before the node stopped depends on timing, so delete it. The table is stored in the engine, too.
+            File.Delete(Path.Combine(node.DataDirectory, "members"));
+        }
+
+        foreach (var node in _nodes)
+            node.Config = list;
+        _nodes.Start();
+        await WriteAsync(_nodes[0], 1);
+        await Eventually.TrueAsync(
+            async () => (await ListAsync(_nodes[2]))?.Take(3).Select(m => m.Address).SequenceEqual(_nodes.Select(n => n.Tikv.Address)) == true,
+            "the table names the new addresses");
+        await AllAreEqualAsync(_nodes);
+    }
+
+    /// <summary>Appends events one by one through a node. Whichever member leads, no event is lost, fenced or duplicated.</summary>
+    private async Task WriteAsync(TestNode by, int events)
+    {
+        for (var i = 0; i < events; i++)
+        {
+            var e = new MetaEvent { SequenceNr = ++_written, Writer = "A", Payload = ByteString.CopyFrom(new byte[4 << 10]) };
+            var append = new MetaCommand { AppendEvents = new Command.AppendEvents { PersistenceId = "x", Events = { e } } };
+            while (true)
+            {
+                try
+                {
+                    await MetaClient.Get(by.System).ExecuteAsync("x", append);
+                    break;
+                }
+                catch (MetaGroupException failure) when (failure is not FencedException)
+                {
+                    // It is unknown whether the event was written. If it was, the group recognizes the next attempt as a repetition.
+                }
+            }
+        }
+    }
+
+    private static Task<MetaMembersResponse> AskAsync(TestNode node, MetaMembersRequest request) => Eventually.NotNullAsync(
+        async () =>
+        {
+            try
+            {
+                return await node.System.ActorSelection("/user/tikv/members").Ask<MetaMembersResponse>(request, TimeSpan.FromSeconds(20));
+            }
+            catch (AskTimeoutException)
+            {
+                return null;
+            }
+        },
+        "the node answers");
+
+    /// <summary>Returns the members of the group; null while it does not answer.</summary>
+    private static async Task<IReadOnlyList<MetaMembersResponse.Types.Member>?> ListAsync(TestNode node) =>
+        await AskAsync(node, new MetaMembersRequest { List = new MetaMembersRequest.Types.List() }) is { Verdict: Verdict.Accepted } list
+            ? list.Members
+            : null;
+
+    /// <param name="meanwhile">Called before each check.</param>
+    private async Task BecomesAsync(ulong id, Role role, Func<Task> meanwhile)
+    {
+        var last = "";
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await meanwhile();
+                var members = await ListAsync(_nodes.Running.First());
+                last = members is null ? "no answer" : string.Join(", ", members.Select(m => $"{m.Id} {m.Role} {m.Behind}"));
+                return members?.Any(m => m.Id == id && m.Role == role) == true;
+            },
+            () => $"member {id} becomes {role}: {last}");
+    }
+
+    private Task<TestNode> LeaderAsync() => Eventually.NotNullAsync(
+        async () => await ListAsync(_nodes.Running.First()) is { } list && list.FirstOrDefault(m => m.Leads) is { } leader
+            ? _nodes.First(n => (ulong)n.Number == leader.Id)
+            : null,
+        "a member leads");
+
+    private static PeerState? State(TestNode node) => node.Tikv.Engines?.Data.ReadRegionState(MetaRegion.Id)?.State;
+
+    private static Task AllAreEqualAsync(IEnumerable<TestNode> nodes) => Eventually.TrueAsync(
+        () =>
+        {
+            var rows = nodes.Select(Rows).ToList();
+            return rows[0] is not null && rows.All(r => r == rows[0]);
+        },
+        "all members have the same rows at the same applied index");
+
+    private static string? Rows(TestNode node)
+    {
+        if (node.Tikv.Engines is not { } engines)
+            return null;
+        using var snapshot = engines.Data.NewSnapshot();
+        if (snapshot.ReadRegionState(MetaRegion.Id) is not { State: PeerState.Normal })
+            return null;
+        var text = new System.Text.StringBuilder($"{snapshot.ReadApplyState(MetaRegion.Id)!.AppliedIndex}");
+        using var cursor = snapshot.OpenCursor(ColumnFamily.Meta, [], []);
+        for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
+            text.Append(Convert.ToHexString(cursor.Key)).Append('=').Append(Convert.ToHexString(cursor.Value)).Append(' ');
+        return text.ToString();
+    }
+}
