@@ -16,13 +16,13 @@ public sealed class RocksDbJournal : AsyncWriteJournal
 {
     private readonly StorageExtension _storage;
     private readonly PayloadCodec _codec;
-    private readonly DispatcherReads _reads;
+    private readonly ReplayReads _reads;
 
     public RocksDbJournal(Config config)
     {
         _storage = StorageExtension.Get(Context.System);
         _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-        _reads = new DispatcherReads(Context.System, config.GetString("replay-dispatcher"));
+        _reads = new ReplayReads(Context.System, config.GetString("replay-dispatcher"));
     }
 
     public override async Task<long> ReadHighestSequenceNrAsync(

@@ -224,7 +224,7 @@ public sealed class PersistenceTests : IDisposable
         akka.persistence.journal.plugin = "akka.persistence.journal.rocksdb"
         akka.persistence.snapshot-store.plugin = "akka.persistence.snapshot-store.rocksdb"
         # One, so that reads are done in the order in which they began.
-        akka.persistence.dispatchers.rocksdb-replay-dispatcher.threads = 1
+        akka.persistence.dispatchers.rocksdb-replay-dispatcher.dedicated-thread-pool.thread-count = 1
         """)
         .WithFallback(StorageHocon.Reference())
         .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference));

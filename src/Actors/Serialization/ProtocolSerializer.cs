@@ -2,7 +2,6 @@ using System.Runtime.Serialization;
 using Akka.Actor;
 using Akka.Serialization;
 using Google.Protobuf;
-using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Actors.Serialization;

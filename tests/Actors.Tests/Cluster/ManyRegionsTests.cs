@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Akka.Actor;
 using Google.Protobuf;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;

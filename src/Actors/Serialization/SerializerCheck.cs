@@ -2,7 +2,7 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Serialization;
 
-namespace TiKvActors.Persistence.RocksDb;
+namespace TiKvActors.Actors.Serialization;
 
 /// <summary>Refuses serializers whose messages contain names of .NET types.</summary>
 internal static class SerializerCheck

@@ -4,7 +4,7 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Dispatch;
 
-namespace TiKvActors.Persistence.RocksDb;
+namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
 /// The threads that several dispatchers of an actor system share, for actors that don't block. A write passes through about twenty actors, and waking a

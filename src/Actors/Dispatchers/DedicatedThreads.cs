@@ -1,7 +1,8 @@
 using Akka.Configuration;
 using Akka.Dispatch;
+using TiKvActors.Persistence.RocksDb;
 
-namespace TiKvActors.Persistence.RocksDb;
+namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
 /// A fixed pool of threads for one dispatcher, whose actors may block on the disk. To use it, set this type as <c>executor</c> in the

@@ -3,8 +3,8 @@ using Akka.Dispatch;
 
 namespace TiKvActors.Persistence.RocksDb;
 
-/// <summary>Runs blocking reads on the given dispatcher.</summary>
-internal sealed class DispatcherReads(ActorSystem system, string dispatcherPath)
+/// <summary>Runs a plugin's reads on its replay dispatcher, because they block on the disk.</summary>
+internal sealed class ReplayReads(ActorSystem system, string dispatcherPath)
 {
     private readonly MessageDispatcher _dispatcher = system.Dispatchers.Lookup(dispatcherPath);
 

@@ -1,6 +1,6 @@
 using Akka.Dispatch;
 
-namespace TiKvActors.Persistence.RocksDb;
+namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
 /// The work that waits for the threads of <see cref="SharedThreads"/>. Decides what runs next, and whether more threads have to run. Knows no threads and no

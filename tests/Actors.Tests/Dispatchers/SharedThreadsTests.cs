@@ -1,9 +1,8 @@
 using Akka.Actor;
 using Akka.Dispatch;
-using TiKvActors.Persistence.RocksDb;
-using TiKvActors.Tests.Shared;
+using TiKvActors.Actors.Dispatchers;
 
-namespace TiKvActors.Storage.Tests;
+namespace TiKvActors.Actors.Tests.Dispatchers;
 
 public sealed class SharedThreadsTests
 {
