@@ -71,7 +71,8 @@ internal sealed partial class PdState
     private string? WhyInvalid(PlacementRule rule)
     {
         if (rule.Id == DefaultRule)
-            return "the default rule can't be changed: it has the number of voters that max-replicas says (./tkv ctl config set max-replicas)";
+            return "the default rule can't be changed: it has the number of voters that max-replicas says "
+                + "(AdminApi.ChangeSettingAsync(\"max-replicas\", N))";
         if (rule.Id.Length == 0 || !rule.Id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.'))
             return $"\"{rule.Id}\" can't be the id of a placement rule: use letters, digits, and -_.";
         if (rule.Role is not (PeerRole.Voter or PeerRole.Learner))
@@ -87,7 +88,7 @@ internal sealed partial class PdState
         return _placement.FindCrossing(rule) is { } other
             ? $"rule {other.Id} has {(other.StartKey.Equals(rule.StartKey) && other.EndKey.Equals(rule.EndKey) ? "the same range" : "a part of this range")}, "
                 + $"so it would not be clear which rule counts for {(rule.Role == PeerRole.Voter ? "voters" : "learners")}. Use a range inside or around "
-                + $"that of rule {other.Id}, change rule {other.Id}, or remove it: ./tkv ctl placement remove {other.Id}"
+                + $"that of rule {other.Id}, change rule {other.Id}, or remove it: AdminApi.RemovePlacementRuleAsync(\"{other.Id}\")"
             : null;
     }
 
@@ -101,10 +102,12 @@ internal sealed partial class PdState
         {
             var stores = allowed.Count == 0 ? "there is no such store"
                 : $"there {(allowed.Count == 1 ? "is" : "are")} only {allowed.Count}: {string.Join(", ", allowed)}";
-            var label = rule.Constraints.FirstOrDefault(c => c.Operator == LabelOperator.In) is { } wanted ? $"{wanted.Key}={wanted.Values[0]}" : "KEY=VALUE";
+            var (key, value) = rule.Constraints.FirstOrDefault(c => c.Operator == LabelOperator.In) is { } wanted
+                ? (wanted.Key, wanted.Values[0])
+                : ("KEY", "VALUE");
             return $"placement rule {rule.Id} wants {Describe(rule)}, but {stores}. "
                 + (rule.Constraints.Count > 0
-                    ? $"Label more stores: ./tkv ctl store label ID {label}"
+                    ? $"Label more stores: AdminApi.ChangeSettingAsync(\"label.{key}\", \"{value}\", ID)"
                     : "Start more nodes, or let the rule want fewer replicas");
         }
 

@@ -108,7 +108,7 @@ internal sealed partial class PdState
         foreach (var id in request.StoreIds)
         {
             if (_stores.Find(id) is not { } store)
-                return $"there is no store {id}: './tkv ctl store list' shows the stores";
+                return $"there is no store {id}: AdminApi.ListStoreStatusAsync() shows the stores";
             if (!StoreTable.IsGone(store) && _stores.IsHeard(id, now))
             {
                 return $"store {id} may be alive: PD heard from it, or started, {_stores.SilenceOf(id, now).TotalSeconds:0} s ago. If the store is destroyed, "

@@ -33,7 +33,7 @@ internal sealed partial class PdState
             ? "a region needs at least 1 replica"
             : request.Replicas > up && request.Replicas > Replicas
                 ? $"{Text(request.Replicas)} need as many stores, but only {up} of {_stores.All.Count(s => s.State == StoreState.Up)} are up: "
-                    + "start more nodes first (./tkv ctl store list)"
+                    + "start more nodes first (AdminApi.ListStoreStatusAsync())"
                 : null;
         if (refusal is not null)
             answer.Header = Fail(ErrorType.InvalidValue, refusal);
@@ -75,13 +75,14 @@ internal sealed partial class PdState
         {
             yield return $"each region has only {Text(status.Replicas)}, though there are {stores} stores: "
                 + (status.Replicas == 1 ? "if a store is lost, so is its data" : "a region stops serving if one of its stores is lost")
-                + $". {(stores < SafeReplicas ? $"Start {SafeReplicas - stores} more, then run" : "Run")} ./tkv ctl region replicate {SafeReplicas}";
+                + $". {(stores < SafeReplicas ? $"Start {SafeReplicas - stores} more, then run" : "Run")} "
+                + $"AdminApi.SetReplicasAsync({SafeReplicas})";
         }
 
         if (stores > 1 && MetaMembers().Count <= 1)
         {
             yield return $"PD's state is stored on a single node, {config.Address}: if that node is lost, the cluster is lost. "
-                + "Store it on other nodes, too: ./tkv ctl member add (docs/operating/operations.md)";
+                + "Store it on other nodes, too: AdminApi.AddMemberAsync(ID, HOST:PORT) (docs/operating/operations.md)";
         }
     }
 

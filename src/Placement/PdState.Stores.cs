@@ -99,7 +99,8 @@ internal sealed partial class PdState
     private ResponseHeader Duplicated(Store store, Store other) => Fail(
         ErrorType.DuplicatedEntry,
         $"duplicated store address {store.Address}: it belongs to store {other.Id}, this is store {store.Id}. "
-            + $"If the node's data directory was emptied or replaced, remove the old store: ./tkv ctl store remove {other.Id} --force");
+            + $"If the node's data directory was emptied or replaced, remove the old store: "
+            + $"AdminApi.RemoveStoreAsync({other.Id}, physicallyDestroyed: true)");
 
     private PdDecision Heartbeat(StoreHeartbeatRequest request, TimeSpan now)
     {
@@ -141,7 +142,7 @@ internal sealed partial class PdState
             return Refuse(
                 ErrorType.InvalidValue,
                 $"store {store.Id} is alive: its last heartbeat came {_stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "
-                    + "Stop it first, or remove it without --force, so that its regions move to other stores");
+                    + "Stop it first, or remove it without physicallyDestroyed, so that its regions move to other stores");
         }
 
         var left = _stores.All.Count(s => s.Id != store.Id && s.State == StoreState.Up);
@@ -162,7 +163,8 @@ internal sealed partial class PdState
             return Refuse(
                 ErrorType.InvalidValue,
                 $"without store {store.Id}, region {region.Id} would lose the majority of its voters for good. "
-                    + $"If the store is only unreachable, start it again. If it is destroyed, too, use ./tkv ctl unsafe recover {store.Id}");
+                    + $"If the store is only unreachable, start it again. If it is destroyed, too, use "
+                    + $"AdminApi.RecoverRegionsAsync([{store.Id}], isConfirmed: true)");
         }
 
         var removed = store.Clone();
@@ -191,7 +193,7 @@ internal sealed partial class PdState
         {
             return Refuse(
                 ErrorType.InvalidValue,
-                $"store {store.Id} cannot come back: it has been removed{(store.State == StoreState.Tombstone ? "" : " with --force")}");
+                $"store {store.Id} cannot come back: it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}");
         }
 
         var kept = store.Clone();
@@ -304,7 +306,8 @@ internal sealed partial class PdState
         if (IsBootstrapped && !Regions.CoversAllKeys)
             return "some regions have not reported since they were split, and may have a peer on this store";
         return MemberBeside(store) is { } member
-            ? $"its node is member {member} of the meta group: first use ./tkv ctl member replace {member}, or remove {member}"
+            ? $"its node is member {member} of the meta group: first use "
+                + $"AdminApi.ReplaceMemberAsync({member}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member})"
             : "";
     }
 }

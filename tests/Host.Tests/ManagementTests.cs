@@ -114,7 +114,7 @@ public class ManagementTests
         using var cluster = Application(new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = offset });
         await cluster.StartAsync();
         var refusal = await Assert.ThrowsAsync<StorageException>(() => ready.WaitAsync(TimeSpan.FromSeconds(60)));
-        Assert.Contains($"127.0.0.1:{port}, which is listed in --seed (tikv.meta.members), belongs to", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains($"127.0.0.1:{port}, which is listed in tikv.meta.members, belongs to", refusal.Message, StringComparison.Ordinal);
         await stray.WaitForShutdownAsync().WaitAsync(TimeSpan.FromSeconds(60));
         await cluster.StopAsync();
     }

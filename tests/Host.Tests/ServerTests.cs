@@ -199,7 +199,7 @@ public class ServerTests(ITestOutputHelper print)
         await Eventually.TrueAsync(
             () => second.Output.Split('\n').Any(line => line.Contains("TKA105", StringComparison.Ordinal)
                 && line.Contains(address, StringComparison.Ordinal)
-                && line.Contains($"ctl store remove {first} --force", StringComparison.Ordinal)),
+                && line.Contains($"RemoveStoreAsync({first}, physicallyDestroyed: true)", StringComparison.Ordinal)),
             () => $"the second is told who has its address, and the remedy:\n{second.Output}");
         Assert.Equal(first, await StoreThereAsync());
     }

@@ -22,11 +22,11 @@ public sealed class RawKeysTests
     }
 
     [Theory]
-    [InlineData(APIVersion.V1, APIVersion.V2, "--api v1 (or v1ttl)")]
-    [InlineData(APIVersion.V1Ttl, APIVersion.V2, "--api v1 (or v1ttl)")]
-    [InlineData(APIVersion.V1Ttl, APIVersion.V1, "--api v1ttl")]
-    [InlineData(APIVersion.V2, APIVersion.V1, "--api v2")]
-    [InlineData(APIVersion.V2, APIVersion.V1Ttl, "--api v2")]
+    [InlineData(APIVersion.V1, APIVersion.V2, "tikv.pd.api-version = v1 (or v1ttl)")]
+    [InlineData(APIVersion.V1Ttl, APIVersion.V2, "tikv.pd.api-version = v1 (or v1ttl)")]
+    [InlineData(APIVersion.V1Ttl, APIVersion.V1, "tikv.pd.api-version = v1ttl")]
+    [InlineData(APIVersion.V2, APIVersion.V1, "tikv.pd.api-version = v2")]
+    [InlineData(APIVersion.V2, APIVersion.V1Ttl, "tikv.pd.api-version = v2")]
     [InlineData(APIVersion.V3, APIVersion.V2, "the API modes are v1, v1ttl and v2")]
     [InlineData((APIVersion)9, APIVersion.V1, "the API modes are v1, v1ttl and v2")]
     [InlineData(APIVersion.V1, APIVersion.V1Ttl, null)]

@@ -97,8 +97,9 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
     }
 
     private string WhyRefused(ClusterIdentity own, string other) =>
-        $"the data directory belongs to {Name(own)}, but {other}, which is listed in --seed (tikv.meta.members), belongs to {Name(_answers[other])}. "
-        + "To join that cluster, start this node with an empty directory. To keep its data, list the members of its own cluster in --seed";
+        $"the data directory belongs to {Name(own)}, but {other}, which is listed in tikv.meta.members, "
+        + $"belongs to {Name(_answers[other])}. To join that cluster, start this node with an empty directory. "
+        + "To keep its data, list the members of its own cluster there";
 
     private static bool IsBlank(ClusterIdentity identity) => identity is { ClusterId: 0, GroupId: 0 };
 

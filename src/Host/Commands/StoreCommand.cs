@@ -190,7 +190,7 @@ internal static class StoreCommand
         if (store.Condition == StoreCondition.Removing && store.RemainingMillis > 0)
             output.Line($"removed   in about {Duration(TimeSpan.FromMilliseconds(store.RemainingMillis))}");
         if (store.WaitsFor.Length > 0)
-            output.Line($"waits     {store.WaitsFor}");
+            output.Line($"waits     {CommandHints.Apply(store.WaitsFor)}");
     }
 
     private static void Json(Output output, StoreStatus store, Policy? policy = null) => output.JsonLine(json =>
@@ -221,7 +221,7 @@ internal static class StoreCommand
             json.WriteString(label.Key, label.Value);
         json.WriteEndObject();
         if (store.WaitsFor.Length > 0)
-            json.WriteString("waitsFor", store.WaitsFor);
+            json.WriteString("waitsFor", CommandHints.Apply(store.WaitsFor));
         json.WriteEndObject();
     });
 

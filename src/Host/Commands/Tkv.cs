@@ -49,7 +49,7 @@ public static class Tkv
         catch (Exception e)
         {
             var (exitCode, message) = Failures.Describe(e);
-            io.Error.Write($"tkv: {message}\n");
+            io.Error.Write($"tkv: {CommandHints.Apply(message)}\n");
             return exitCode;
         }
     }

@@ -107,7 +107,8 @@ public sealed class StoreRemovalTests
         Directory.Delete(node.DataDirectory, true);
         node.Start();
         await Eventually.TrueAsync(
-            () => node.Log.Of("TKA105").Any(line => line.Contains($"ctl store remove {deadId} --force", StringComparison.Ordinal)),
+            () => node.Log.Of("TKA105")
+                .Any(line => line.Contains($"RemoveStoreAsync({deadId}, physicallyDestroyed: true)", StringComparison.Ordinal)),
             "the empty store's refusal names the remedy");
         await Eventually.TrueAsync(
             async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected, "the dead store is missed");

@@ -46,7 +46,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         var four = _nodes.Add(4);
         four.Start();
         await Eventually.TrueAsync(() => four.Log.Of("TKA421").Count > 0, "the new node is told to wait");
-        Assert.Contains($"./tkv ctl member add 4 {four.Tikv.Address}", four.Log.Of("TKA421")[0], StringComparison.Ordinal);
+        Assert.Contains($"AdminApi.AddMemberAsync(4, \"{four.Tikv.Address}\")", four.Log.Of("TKA421")[0], StringComparison.Ordinal);
         Assert.False(four.Tikv.Engines!.MetaMembership!.Added);
 
         var add = MemberChanges.Add(4, four.Tikv.Address);
@@ -149,7 +149,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         four.Config = list;
         four.Start();
         await Eventually.TrueAsync(() => four.Log.Of("TKA404").Count > 0, "the lost member hears that it is refused");
-        Assert.Contains("./tkv ctl member replace 4", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
+        Assert.Contains("AdminApi.ReplaceMemberAsync(4,", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
         Assert.Null(State(four));
         await WriteAsync(_nodes[0], 1);
 

@@ -57,7 +57,7 @@ test('region errors that tell the client what to do', async () => {
 test('requests of another API mode', async () => {
   const { address, context } = await place('a');
   const error = async mode => (await call(store(address), 'RawGet', { key: key('a'), context: { ...context, api_version: mode } })).error;
-  assert.match(await error('V2'), /the cluster runs v1: .* --api v2/);
+  assert.match(await error('V2'), /the cluster runs v1: .* tikv.pd.api-version = v2/);
   assert.match(await error('V3'), /has API mode v3, but the cluster runs v1: the API modes are v1, v1ttl and v2/);
 });
 

@@ -37,7 +37,7 @@ test('a transaction writes in all of them, any key', async () => {
 
 test('raw requests are refused from then on', async () => {
   for (const [method, request] of [['RawPut', { key: key('a'), value: key('1') }], ['RawGet', { key: key('a') }]])
-    assert.match((await raw(method, request)).error, /only transactional keys.*--api v2/);
+    assert.match((await raw(method, request)).error, /only transactional keys.*tikv.pd.api-version = v2/);
 });
 
 run(close);

@@ -53,7 +53,7 @@ public sealed class RecoveryTests
     {
         Assert.Null(Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = Header(), StoreId = 4, PhysicallyDestroyed = true }).Header.Error);
         var refused = Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = Header(), StoreId = 5, PhysicallyDestroyed = true }).Header.Error;
-        Assert.Contains("./tkv ctl unsafe recover 5", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("AdminApi.RecoverRegionsAsync([5], isConfirmed: true)", refused.Message, StringComparison.Ordinal);
         // Store 4 need not be named again.
         Assert.Equal([_region.Id], Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 5).Regions.Select(r => r.Id));
     }

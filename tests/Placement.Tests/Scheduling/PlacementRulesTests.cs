@@ -224,7 +224,8 @@ public sealed class PlacementRulesTests
         Assert.Contains("can't be the id", Set(cluster, Rule("a b", "-", 3)));
         Assert.Contains("max-replicas", Set(cluster, Rule("default", "-", 3)));
         Assert.Equal(
-            "placement rule x wants 3 voters on stores with zone=c, but there are only 2: 5, 6. Label more stores: ./tkv ctl store label ID zone=c",
+            "placement rule x wants 3 voters on stores with zone=c, but there are only 2: 5, 6. Label more stores: "
+                + "AdminApi.ChangeSettingAsync(\"label.zone\", \"c\", ID)",
             Set(cluster, Rule("x", "-", 3, labels: "zone=c")));
         Assert.Contains("there is no such store", Set(cluster, Rule("x", "-", labels: "zone=z9")));
         Assert.Contains("wants 7 voters, but there are only 6", Set(cluster, Rule("x", "-", 7)));

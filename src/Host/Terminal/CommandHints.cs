@@ -1,0 +1,31 @@
+using System.Text.RegularExpressions;
+
+namespace TiKvActors.Host.Terminal;
+
+/// <summary>
+/// Rewrites the remedies in the libraries' messages for users of the command line. A library names a call or a setting, because an
+/// application has no <c>./tkv</c>.
+/// </summary>
+internal static class CommandHints
+{
+    private static readonly (string Pattern, string Replacement)[] _hints =
+    [
+        (@"AdminApi\.AddMemberAsync\((\w+), ""?([^"")]+)""?\)", "./tkv ctl member add $1 $2"),
+        (@"AdminApi\.RemoveMemberAsync\((\d+)\)", "./tkv ctl member remove $1"),
+        (@"AdminApi\.ReplaceMemberAsync\((\d+), NEW-ID, HOST:PORT\)", "./tkv ctl member replace $1 NEW-ID HOST:PORT"),
+        (@"AdminApi\.ListStoreStatusAsync\(\)", "./tkv ctl store list"),
+        (@"AdminApi\.RemoveStoreAsync\((\d+), physicallyDestroyed: true\)", "./tkv ctl store remove $1 --force"),
+        (@"(with|without) physicallyDestroyed", "$1 --force"),
+        (@"AdminApi\.ChangeSettingAsync\(""label\.([^""]+)"", ""([^""]*)"", ID\)", "./tkv ctl store label ID $1=$2"),
+        (@"AdminApi\.ChangeSettingAsync\(""([^""]+)"", N\)", "./tkv ctl config set $1 N"),
+        (@"AdminApi\.RemovePlacementRuleAsync\(""([^""]+)""\)", "./tkv ctl placement remove $1"),
+        (@"AdminApi\.SetReplicasAsync\((\d+)\)", "./tkv ctl region replicate $1"),
+        (@"AdminApi\.RecoverRegionsAsync\(\[(\d+)\], isConfirmed: true\)", "./tkv ctl unsafe recover $1"),
+        (@"created with tikv\.pd\.api-version = ", "created with ./tkv playground --api "),
+        (@"(listed in|check) tikv\.meta\.members", "$1 --seed (tikv.meta.members)"),
+    ];
+
+    /// <summary>Returns the message with commands and options in place of the calls and settings that it recommends.</summary>
+    public static string Apply(string message) =>
+        _hints.Aggregate(message, (text, hint) => Regex.Replace(text, hint.Pattern, hint.Replacement));
+}
