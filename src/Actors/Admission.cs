@@ -6,37 +6,37 @@ namespace TiKvActors.Actors;
 /// </summary>
 internal sealed class Admission(int limit, long byteLimit = long.MaxValue)
 {
-    private int _inside;
+    private int _inFlight;
     private long _bytes;
-    private int _most;
+    private int _peak;
 
-    public int Inside => Volatile.Read(ref _inside);
+    public int InFlight => Volatile.Read(ref _inFlight);
 
     public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>The highest number of requests that were inside at the same time.</summary>
-    public int Most => Volatile.Read(ref _most);
+    /// <summary>The highest number of requests that were in flight at the same time.</summary>
+    public int Peak => Volatile.Read(ref _peak);
 
     public bool TryEnter(int bytes = 0)
     {
-        var inside = Interlocked.Increment(ref _inside);
+        var inFlight = Interlocked.Increment(ref _inFlight);
         var total = Interlocked.Add(ref _bytes, bytes);
-        if (inside > limit || (total > byteLimit && total != bytes))
+        if (inFlight > limit || (total > byteLimit && total != bytes))
         {
             Leave(bytes);
             return false;
         }
 
-        int most;
+        int peak;
         do
-            most = Most;
-        while (inside > most && Interlocked.CompareExchange(ref _most, inside, most) != most);
+            peak = Peak;
+        while (inFlight > peak && Interlocked.CompareExchange(ref _peak, inFlight, peak) != peak);
         return true;
     }
 
     public void Leave(int bytes = 0)
     {
         Interlocked.Add(ref _bytes, -bytes);
-        Interlocked.Decrement(ref _inside);
+        Interlocked.Decrement(ref _inFlight);
     }
 }

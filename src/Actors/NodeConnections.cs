@@ -40,7 +40,7 @@ internal sealed class NodeConnections : IExtension
         }
     }
 
-    private void Lost(string address)
+    private void MarkUnreachable(string address)
     {
         State? lost;
         lock (_lock)
@@ -53,7 +53,7 @@ internal sealed class NodeConnections : IExtension
         _ = lost.Loss?.CancelAsync();
     }
 
-    private void Found(string address)
+    private void MarkReachable(string address)
     {
         lock (_lock)
         {
@@ -93,25 +93,25 @@ internal sealed class NodeConnections : IExtension
             switch (message)
             {
                 case AssociatedEvent associated:
-                    connections.Found(Show(associated.RemoteAddress));
+                    connections.MarkReachable(HostAndPort(associated.RemoteAddress));
                     if (_failures.Remove(associated.RemoteAddress, out var before) && before >= FailuresToLog)
-                        _log.NodeReached(Show(associated.RemoteAddress));
+                        _log.NodeReached(HostAndPort(associated.RemoteAddress));
                     break;
                 case DisassociatedEvent ended:
-                    connections.Lost(Show(ended.RemoteAddress));
+                    connections.MarkUnreachable(HostAndPort(ended.RemoteAddress));
                     break;
                 case AssociationErrorEvent { IsInbound: false } error:
-                    connections.Lost(Show(error.RemoteAddress));
+                    connections.MarkUnreachable(HostAndPort(error.RemoteAddress));
                     if (_failures.Count == MaxUnreachable)
                         _failures.Clear();
                     var failures = _failures[error.RemoteAddress] = _failures.GetValueOrDefault(error.RemoteAddress) + 1;
                     // During its own shutdown, the node doesn't report others that stop at the same time.
                     if (failures == FailuresToLog && CoordinatedShutdown.Get(Context.System).ShutdownReason is null)
-                        _log.NodeUnreachable(Show(error.RemoteAddress), error.Cause.GetBaseException().Message);
+                        _log.NodeUnreachable(HostAndPort(error.RemoteAddress), error.Cause.GetBaseException().Message);
                     break;
             }
         }
 
-        private static string Show(Address address) => $"{address.Host}:{address.Port}";
+        private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
     }
 }

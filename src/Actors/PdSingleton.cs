@@ -34,6 +34,6 @@ internal static class PdSingleton
         ManagerPath, ClusterSingletonProxySettings.Create(system).WithRole(Role).WithSingletonName(SingletonName));
 
     /// <summary>Returns whether this is the path of PD on any node.</summary>
-    public static bool Has(ActorPath path) =>
+    public static bool IsPdPath(ActorPath path) =>
         path.ToStringWithoutAddress().StartsWith($"{ManagerPath}/{SingletonName}/", StringComparison.Ordinal);
 }

@@ -43,8 +43,8 @@ public class ExactBytesTests(CommandLineTests.Cluster cluster) : IClassFixture<C
     [Fact]
     public void Replacement_character_is_refused_if_the_original_bytes_are_unknown()
     {
-        Assert.Contains("\\xEF\\xBF\\xBD", SystemText.Complaint("argument", "m\uFFFD", null), StringComparison.Ordinal);
-        Assert.Null(SystemText.Complaint("argument", "é", null));
+        Assert.Contains("\\xEF\\xBF\\xBD", SystemText.FindEncodingError("argument", "m\uFFFD", null), StringComparison.Ordinal);
+        Assert.Null(SystemText.FindEncodingError("argument", "é", null));
     }
 
     [Fact]

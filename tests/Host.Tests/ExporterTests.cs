@@ -25,17 +25,17 @@ public class ExporterTests
     {
         var (underWay, most) = (0, 0);
         var full = new TaskCompletionSource();
-        var lines = Exporter.WithTimesToLiveAsync(Pairs(3 * Exporter.QuestionsInFlight), async _ =>
+        var lines = Exporter.WithTimesToLiveAsync(Pairs(3 * Exporter.RequestsInFlight), async _ =>
         {
             most = Math.Max(most, ++underWay);
-            if (underWay == Exporter.QuestionsInFlight)
+            if (underWay == Exporter.RequestsInFlight)
                 full.SetResult();
             await full.Task;
             underWay--;
             return new RawTtl(null);
         }, CancellationToken.None);
-        Assert.Equal(3 * Exporter.QuestionsInFlight, await lines.CountAsync());
-        Assert.Equal(Exporter.QuestionsInFlight, most);
+        Assert.Equal(3 * Exporter.RequestsInFlight, await lines.CountAsync());
+        Assert.Equal(Exporter.RequestsInFlight, most);
     }
 
     [Fact]

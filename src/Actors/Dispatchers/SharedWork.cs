@@ -16,12 +16,12 @@ internal sealed class SharedWork(int maxThreads)
     private const int MaxWaiting = 8;
 
     /// <summary>If no work was taken for this time, the running threads have long work.</summary>
-    private const int LongWork = 10;
+    private const int LongWorkMilliseconds = 10;
 
     /// <summary>If no work was taken for this time, all running threads may be blocked, and may even wait for work that is queued here.</summary>
-    private const int Blocked = 1000;
+    private const int BlockedMilliseconds = 1000;
 
-    private readonly Queue<IRunnable> _prompt = new();
+    private readonly Queue<IRunnable> _immediate = new();
     private readonly Queue<IRunnable> _gathering = new();
     private int _overtaking;
 
@@ -33,10 +33,10 @@ internal sealed class SharedWork(int maxThreads)
     /// <returns>True if another thread should run.</returns>
     public bool Add(IRunnable run, bool gathers, int running, long now)
     {
-        (gathers ? _gathering : _prompt).Enqueue(run);
+        (gathers ? _gathering : _immediate).Enqueue(run);
         var pause = now - _lastProgress;
-        var isMuch = _prompt.Count + _gathering.Count > MaxWaiting * running || pause >= LongWork;
-        if (running > 0 && (running >= maxThreads || !isMuch) && pause < Blocked)
+        var isMuch = _immediate.Count + _gathering.Count > MaxWaiting * running || pause >= LongWorkMilliseconds;
+        if (running > 0 && (running >= maxThreads || !isMuch) && pause < BlockedMilliseconds)
             return false;
         _lastProgress = now;
         return true;
@@ -46,7 +46,7 @@ internal sealed class SharedWork(int maxThreads)
     public IRunnable? Take(long now)
     {
         _lastProgress = now;
-        if (_gathering.Count > 0 && (_prompt.Count == 0 || _overtaking == MaxOvertaking))
+        if (_gathering.Count > 0 && (_immediate.Count == 0 || _overtaking == MaxOvertaking))
         {
             _overtaking = 0;
             return _gathering.Dequeue();
@@ -54,6 +54,6 @@ internal sealed class SharedWork(int maxThreads)
 
         if (_gathering.Count > 0)
             _overtaking++;
-        return _prompt.TryDequeue(out var run) ? run : null;
+        return _immediate.TryDequeue(out var run) ? run : null;
     }
 }

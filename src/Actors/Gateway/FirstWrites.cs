@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Gateway;
 internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, TimeSpan backoff)
 {
     /// <summary>The store did not learn the kind of keys in time.</summary>
-    public sealed record Undecided(Exception Cause);
+    public sealed record KeyKindTimedOut(Exception Cause);
 
     private readonly record struct Waiting(IRegionRequest Message, RegionRequest Request, RequestScope Scope);
 
@@ -42,7 +42,7 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
         if (_waiting.Count == 1)
         {
             services.Store.Ask<Store.KeyKindKnown>(new Store.ChooseKeyKind(kind), settings.AttemptTimeout)
-                .PipeTo(gateway, failure: e => new Undecided(e));
+                .PipeTo(gateway, failure: e => new KeyKindTimedOut(e));
         }
 
         return false;

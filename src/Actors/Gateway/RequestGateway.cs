@@ -21,9 +21,9 @@ namespace TiKvActors.Actors.Gateway;
 internal sealed class RequestGateway : UntypedActor
 {
     /// <summary>The gateway sends this message to itself. It arrives after everything that is already in the mailbox.</summary>
-    private sealed class AllTaken
+    private sealed class MailboxDrained
     {
-        public static readonly AllTaken Instance = new();
+        public static readonly MailboxDrained Instance = new();
     }
 
     private readonly TikvSettings _settings;
@@ -36,7 +36,7 @@ internal sealed class RequestGateway : UntypedActor
 
     // The requests that are not yet sent to their peers.
     private readonly Dictionary<IActorRef, List<RegionRequest>> _byPeer = [];
-    private bool _sendsSoon;
+    private bool _isSendScheduled;
     private readonly FirstWrites _firstWrites;
     private readonly ActorSelection _pd;
     private RequestRouter? _router;
@@ -97,13 +97,13 @@ internal sealed class RequestGateway : UntypedActor
                 break;
             case IRegionRequest request:
                 Accept(request, new DirectResponder(Sender));
-                SendToPeersSoon();
+                ScheduleSendToPeers();
                 break;
             case RoutedPart part:
                 Accept(part.Request, new DirectResponder(Sender), isAdmitted: true);
-                SendToPeersSoon();
+                ScheduleSendToPeers();
                 break;
-            case AllTaken:
+            case MailboxDrained:
                 SendToPeers();
                 break;
             case DeadLetter { Message: PeerMessage.Submit lost }:
@@ -121,10 +121,10 @@ internal sealed class RequestGateway : UntypedActor
                 break;
             case DeadLetter:
                 break;
-            case Store.KeyKindKnown or FirstWrites.Undecided:
+            case Store.KeyKindKnown or FirstWrites.KeyKindTimedOut:
                 foreach (var request in _firstWrites.Take(message))
                     Submit(request);
-                SendToPeersSoon();
+                ScheduleSendToPeers();
                 break;
             case Routed routed:
                 routed.Scope.Respond(routed.Response);
@@ -162,7 +162,7 @@ internal sealed class RequestGateway : UntypedActor
             }
         }
 
-        SendToPeersSoon();
+        ScheduleSendToPeers();
     }
 
     private GetHealthFeedbackResponse Health() => _node.Services is { } services
@@ -186,7 +186,7 @@ internal sealed class RequestGateway : UntypedActor
             var bytes = message.CalculateSize();
             if (!_admission.TryEnter(bytes))
             {
-                responder.Respond(Busy(message, $"this node already has {_admission.Inside} requests in progress"));
+                responder.Respond(Busy(message, $"this node already has {_admission.InFlight} requests in progress"));
                 return;
             }
 
@@ -198,7 +198,7 @@ internal sealed class RequestGateway : UntypedActor
         {
             if (!_routed.TryEnter())
             {
-                responder.Respond(Busy(message, $"this node is already routing {_routed.Inside} requests"));
+                responder.Respond(Busy(message, $"this node is already routing {_routed.InFlight} requests"));
                 return;
             }
 
@@ -266,17 +266,17 @@ internal sealed class RequestGateway : UntypedActor
     /// Sends the collected requests to their peers after the messages that are now in the mailbox. Collecting them saves work, because each message
     /// wakes the peer and then a reader.
     /// </summary>
-    private void SendToPeersSoon()
+    private void ScheduleSendToPeers()
     {
-        if (_sendsSoon || _byPeer.Count == 0)
+        if (_isSendScheduled || _byPeer.Count == 0)
             return;
-        _sendsSoon = true;
-        Self.Tell(AllTaken.Instance);
+        _isSendScheduled = true;
+        Self.Tell(MailboxDrained.Instance);
     }
 
     private void SendToPeers()
     {
-        _sendsSoon = false;
+        _isSendScheduled = false;
         foreach (var (peer, requests) in _byPeer)
             peer.Tell(new PeerMessage.Submit(requests) { DiskFull = _node.Disk.Full, TxnSafePoint = _node.SafePoints.Txn });
         _byPeer.Clear();
@@ -302,13 +302,13 @@ internal sealed class RequestGateway : UntypedActor
             Self,
             success: response => new Routed(scope, response),
             failure: e => new Routed(
-                scope, RequestScope.Fail(message, Unrouted(message, $"the request could not be routed: {e.Message}"))));
+                scope, RequestScope.Fail(message, RoutingError(message, $"the request could not be routed: {e.Message}"))));
     }
 
     /// <summary>
     /// Returns the error for a request that could not be routed. The outcome of a write is unknown, because a part of it may have reached its store.
     /// </summary>
-    private static Protocol.Errorpb.Error Unrouted(IRegionRequest message, string why) =>
+    private static Protocol.Errorpb.Error RoutingError(IRegionRequest message, string why) =>
         RequestRouter.IsWrite(message) ? RegionErrors.UndeterminedResult(why) : RegionErrors.Other(why);
 
     private int MaxResponseBytes(Context? context) => context is { MaxResponseBytes: > 0 }

@@ -179,7 +179,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     {
         var result = (IPairsResponse)TikvResponses.ResponseTo(request);
         var pairs = new BatchGetPairs(result.Rows, maxResponseBytes);
-        await ForEachShareAsync<IPairsResponse>(call, keys, share => build(share.Select(i => i.RequestKey)), part =>
+        await SendByRegionAsync<IPairsResponse>(call, keys, share => build(share.Select(i => i.RequestKey)), part =>
         {
             foreach (var pair in part.Rows)
                 pairs.Add(pair);
@@ -189,7 +189,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
     private async Task<IMessage> BatchPutAsync(RoutedCall call, RawBatchPutRequest request)
     {
-        await ForEachShareAsync<RawBatchPutResponse>(call, request.Pairs.Select(p => p.Key), share => new RawBatchPutRequest
+        await SendByRegionAsync<RawBatchPutResponse>(call, request.Pairs.Select(p => p.Key), share => new RawBatchPutRequest
         {
             Pairs = { share.Select(i => request.Pairs[i.Index]) },
             Ttls = { share.Select(i => RequestFactory.TtlOf(request, i.Index)) },
@@ -200,7 +200,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
     private async Task<IMessage> BatchDeleteAsync(RoutedCall call, RawBatchDeleteRequest request)
     {
-        await ForEachShareAsync<RawBatchDeleteResponse>(
+        await SendByRegionAsync<RawBatchDeleteResponse>(
             call, request.Keys, share => new RawBatchDeleteRequest { Keys = { share.Select(i => i.RequestKey) }, Cf = request.Cf });
         return new RawBatchDeleteResponse();
     }
@@ -212,7 +212,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         var regions = new Dictionary<ulong, Protocol.Metapb.Region>();
         foreach (var keys in RegionShares.GroupSplitKeys(RequestFactory.SplitKeysOf(request)))
         {
-            await ForEachShareAsync<SplitRegionResponse>(
+            await SendByRegionAsync<SplitRegionResponse>(
                 call, keys,
                 share => new SplitRegionRequest { SplitKeys = { share.Select(i => i.RequestKey) }, IsRawKv = request.IsRawKv },
                 part =>
@@ -261,7 +261,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
     /// <summary>Groups keys by region, and sends each region its share, one after the other.</summary>
     /// <exception cref="PartRefusedException"/>
-    private Task ForEachShareAsync<T>(
+    private Task SendByRegionAsync<T>(
         RoutedCall routed, IEnumerable<ByteString> keys, Func<IReadOnlyList<ShareItem>, IRegionRequest> build, Action<T>? take = null)
         where T : class, IRegionResponse =>
         new RegionShares(routed.Regions, transport.Environment).RunAsync(routed.Call, ShareItem.Of(keys), async (call, region, share) =>

@@ -38,14 +38,14 @@ internal sealed class ClusterFormation
     private TimeSpan _nextRound = TimeSpan.MinValue;
 
     /// <summary>The number of the newest incarnation, as last read; 0 if there is none yet.</summary>
-    private ulong _newest;
+    private ulong _newestIncarnation;
 
     private SystemAddress? _founder;
     private string? _joining;
     private TimeSpan _joiningSince;
 
     /// <summary>Since when this system has counted itself as a member without confirmation from the voters; null if they confirm it.</summary>
-    private TimeSpan? _astraySince;
+    private TimeSpan? _unconfirmedSince;
 
     private bool _hasEnded;
 
@@ -110,7 +110,7 @@ internal sealed class ClusterFormation
             return;
         }
 
-        (_newest, _founder) = (record?.Revision ?? 0, incarnation?.Founder);
+        (_newestIncarnation, _founder) = (record?.Revision ?? 0, incarnation?.Founder);
         Observe(view);
         RestartIfOutdated();
         if (_hasEnded)
@@ -127,7 +127,7 @@ internal sealed class ClusterFormation
         }
     }
 
-    public void RecordUnread(ulong round, TimeSpan now)
+    public void RecordReadFailed(ulong round, TimeSpan now)
     {
         if (!_hasEnded && Current == Step.Reading && round == _round)
             EndRound(now);
@@ -159,7 +159,7 @@ internal sealed class ClusterFormation
         Observe(view);
         if (request.From is null)
             return null;
-        var standing = StandingNow();
+        var standing = CurrentStanding();
         return new MembershipResponse
         {
             Round = request.Round,
@@ -168,7 +168,7 @@ internal sealed class ClusterFormation
             Incarnation = standing switch
             {
                 ClusterStanding.Outside => 0,
-                ClusterStanding.Founding => _newest,
+                ClusterStanding.Founding => _newestIncarnation,
                 _ => Incarnation,
             },
             KnowsAsker = _view.IsMember && !_hasEnded && _view.Members.Contains(request.From),
@@ -184,7 +184,7 @@ internal sealed class ClusterFormation
             Restart(new RestartReason(RestartCause.Quarantined, $"node {by} has quarantined this actor system, and ignores its messages"));
     }
 
-    private ClusterStanding StandingNow() => _view.Phase switch
+    private ClusterStanding CurrentStanding() => _view.Phase switch
     {
         _ when _hasEnded => ClusterStanding.Outside,
         MemberPhase.Outside when _self.Equals(_founder) => ClusterStanding.Founding,
@@ -200,7 +200,7 @@ internal sealed class ClusterFormation
         if (view.Phase == MemberPhase.Left)
             _hasEnded = true;
         else if (view.IsMember && Incarnation == 0 && _self.Equals(_founder))
-            Incarnation = _newest;
+            Incarnation = _newestIncarnation;
     }
 
     // ---- rounds
@@ -259,17 +259,17 @@ internal sealed class ClusterFormation
     private void DecideOutside(bool leads, bool complete, TimeSpan now)
     {
         // Consider only voters that are Up. Others may be left over from a cluster that will never have a member that is Up.
-        var contacts = _voters.Where(v => _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newest)).ToList();
+        var contacts = _voters.Where(v => _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation)).ToList();
         if (contacts.Count > 0)
         {
             JoinOneOf(contacts, now);
             EndRound(now);
         }
-        else if (complete && leads && MayFound)
+        else if (complete && leads && CanFoundCluster)
         {
             Current = Step.Committing;
             var incarnation = new ClusterIncarnation { Id = _newId(), Founder = _self };
-            Actions.Add(new FormationAction.CommitRecord(_newest, incarnation));
+            Actions.Add(new FormationAction.CommitRecord(_newestIncarnation, incarnation));
         }
         else if (complete)
         {
@@ -293,10 +293,10 @@ internal sealed class ClusterFormation
     /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have answered, and none of them may be a
     /// member of the newest incarnation.
     /// </summary>
-    private bool MayFound => IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
+    private bool CanFoundCluster => IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
 
     private bool IsOutside(MembershipResponse answer) =>
-        answer.Standing == ClusterStanding.Outside || (answer.Incarnation != 0 && answer.Incarnation < _newest);
+        answer.Standing == ClusterStanding.Outside || (answer.Incarnation != 0 && answer.Incarnation < _newestIncarnation);
 
     private static bool IsUpIn(MembershipResponse answer, ulong incarnation) =>
         answer.Standing == ClusterStanding.Up && answer.Incarnation == incarnation && incarnation != 0;
@@ -313,15 +313,15 @@ internal sealed class ClusterFormation
 
         if (!complete || _hasEnded)
             return;
-        var why = WhyAstray();
-        _astraySince = why is null ? null : _astraySince ?? now;
-        if (now - _astraySince >= _settings.ForgottenTimeout)
+        var why = WhyUnconfirmed();
+        _unconfirmedSince = why is null ? null : _unconfirmedSince ?? now;
+        if (now - _unconfirmedSince >= _settings.ForgottenTimeout)
             Restart(new RestartReason(RestartCause.Forgotten, why!));
         else
             EndRound(now);
     }
 
-    private string? WhyAstray()
+    private string? WhyUnconfirmed()
     {
         if (Incarnation == 0)
             return "no PD node in this node's cluster knows which incarnation of the cluster it is";
@@ -342,9 +342,9 @@ internal sealed class ClusterFormation
 
     private void RestartIfOutdated()
     {
-        if (Incarnation != 0 && Incarnation < _newest)
+        if (Incarnation != 0 && Incarnation < _newestIncarnation)
             Restart(new RestartReason(
-                RestartCause.OutdatedIncarnation, $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newest}"));
+                RestartCause.OutdatedIncarnation, $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newestIncarnation}"));
     }
 
     private void Restart(RestartReason reason)

@@ -48,7 +48,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private sealed record RecordRead(ulong Round, MetaRecord? Record);
 
-    private sealed record RecordUnread(ulong Round, Exception Cause);
+    private sealed record RecordReadFailed(ulong Round, Exception Cause);
 
     private sealed record CommitEnded(ulong Number, ulong Id, bool Committed);
 
@@ -68,10 +68,10 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private readonly Dictionary<string, ulong> _groups = [];
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly ILoggingAdapter _log = Context.GetLogger();
-    private ClusterEvent.CurrentClusterState? _viewOf;
+    private ClusterEvent.CurrentClusterState? _viewSource;
     private ClusterView _view = ClusterView.None;
     private MemberPhase? _end;
-    private bool _leads;
+    private bool _isLeader;
 
     public MembershipActor(Cluster cluster, FormationSettings settings, MetaClient group, IReadOnlyList<MetaMember> listed, TikvMembership membership)
     {
@@ -125,10 +125,10 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 Advance(now);
                 break;
             case PeerStatus status:
-                _leads = status.Leader?.Id == status.Self.Id;
+                _isLeader = status.Leader?.Id == status.Self.Id;
                 _formation.IsMajority = addresses => AreMajority(addresses, status.Region);
                 if (!_crashed.IsEmpty)
-                    _crashed.Advance(_cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(), _leads);
+                    _crashed.Advance(_cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(), _isLeader);
                 break;
             case AssociationEvent connection:
                 if (connection is DisassociatedEvent or AssociationErrorEvent)
@@ -145,9 +145,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case RecordRead read:
                 _formation.RecordRead(read.Round, read.Record, IncarnationOf(read.Record), View(), now);
                 break;
-            case RecordUnread unread:
+            case RecordReadFailed unread:
                 _log.MetaGroupSilent("look up the newest cluster", unread.Cause);
-                _formation.RecordUnread(unread.Round, now);
+                _formation.RecordReadFailed(unread.Round, now);
                 break;
             case CommitEnded ended:
                 if (ended.Committed)
@@ -220,11 +220,11 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     /// <summary>Lets the formation continue. Outside the cluster, does so only if the node may take part in it.</summary>
     private void Advance(TimeSpan now)
     {
-        if (View().Phase != MemberPhase.Outside || MayTakePart())
-            _formation.Tick(View(), _leads, now);
+        if (View().Phase != MemberPhase.Outside || IsIdentityAccepted())
+            _formation.Tick(View(), _isLeader, now);
     }
 
-    private bool MayTakePart()
+    private bool IsIdentityAccepted()
     {
         if (_group.Identity.Current is not { } own)
             return false;
@@ -257,7 +257,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         if (response.Round == 0)
             Advance(now);
         else
-            _formation.Receive(response, View(), _leads, now);
+            _formation.Receive(response, View(), _isLeader, now);
     }
 
     /// <summary>
@@ -281,7 +281,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         {
             case FormationAction.ReadRecord read:
                 _group.ReadRecordAsync(Record).PipeTo(
-                    Self, success: record => new RecordRead(read.Round, record), failure: e => new RecordUnread(read.Round, e));
+                    Self, success: record => new RecordRead(read.Round, record), failure: e => new RecordReadFailed(read.Round, e));
                 break;
             case FormationAction.CommitRecord commit:
                 var (number, incarnation) = (commit.ExpectedRevision + 1, commit.Incarnation);
@@ -392,9 +392,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private ClusterView View()
     {
         var state = _cluster.State;
-        if (ReferenceEquals(state, _viewOf) && _end is null)
+        if (ReferenceEquals(state, _viewSource) && _end is null)
             return _view;
-        _viewOf = state;
+        _viewSource = state;
         var members = state.Members.Where(m => m.Status is not (MemberStatus.Down or MemberStatus.Removed)).ToList();
         _view = new ClusterView(
             _end ?? PhaseOf(state.Members.FirstOrDefault(m => m.UniqueAddress == _cluster.SelfUniqueAddress)),

@@ -12,8 +12,8 @@ namespace TiKvActors.Actors.Meta;
 internal sealed class MetaClient : IExtension
 {
     private readonly IActorRef _caller;
-    private readonly TimeSpan _patience;
-    private readonly MemberBook _book;
+    private readonly TimeSpan _askTimeout;
+    private readonly MemberCache _cache;
 
     private MetaClient(ExtendedActorSystem system)
     {
@@ -22,12 +22,12 @@ internal sealed class MetaClient : IExtension
             throw new ArgumentException("tikv.meta.members is empty: a replicated journal needs a meta group");
         var self = $"{system.Provider.DefaultAddress.Host}:{system.Provider.DefaultAddress.Port}";
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
-        _patience = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
+        _askTimeout = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
         PdJournal = new JournalWatch(() => Clock.Now);
-        _book = new MemberBook(settings.Members, settings.DataDirectory, system.Log);
+        _cache = new MemberCache(settings.Members, settings.DataDirectory, system.Log);
         if (settings.DataDirectory.Length == 0)
             Identity.SetGroup(0, []);
-        _caller = system.SystemActorOf(Caller.Props(settings, _book, Identity, self), "tikv-meta-client");
+        _caller = system.SystemActorOf(Caller.Props(settings, _cache, Identity, self), "tikv-meta-client");
     }
 
     /// <summary>The cluster that the node belongs to.</summary>
@@ -40,33 +40,33 @@ internal sealed class MetaClient : IExtension
     public JournalWatch PdJournal { get; }
 
     /// <summary>The members of the group, as far as this node knows. Never empty.</summary>
-    public IReadOnlyList<MetaMember> Members => _book.Current.Members;
+    public IReadOnlyList<MetaMember> Members => _cache.Current.Members;
 
     /// <returns>The id of the member at this address; null if this node knows of none.</returns>
     public ulong? MemberAt(string address) => Members.FirstOrDefault(m => m.Address == address)?.Id;
 
     /// <summary>The newest known table of members. Its revision is 0 until the first change.</summary>
-    public MetaMemberBook Book => _book.Current.Book;
+    public MetaMemberBook Book => _cache.Current.Book;
 
     /// <summary>Updates the table of members with the one that this node's member has read from its rows.</summary>
-    public void Learn(MetaMemberBook book)
+    public void UpdateMembers(MetaMemberBook book)
     {
-        if (_book.Learn(book))
+        if (_cache.Update(book))
             _caller.Tell(Caller.MembersChanged.Instance);
     }
 
     /// <summary>Records that a member was reached at this address, even if the table has a different one.</summary>
     /// <returns>Whether this changed the member list.</returns>
-    public bool Found(ulong memberId, string address)
+    public bool RecordAddress(ulong memberId, string address)
     {
-        if (!_book.Found(memberId, address))
+        if (!_cache.RecordAddress(memberId, address))
             return false;
         _caller.Tell(Caller.MembersChanged.Instance);
         return true;
     }
 
     /// <summary>Reports that this node's member accepts requests from now on.</summary>
-    public void Opened() => _caller.Tell(Caller.MemberOpened.Instance);
+    public void NotifyMemberOpened() => _caller.Tell(Caller.MemberOpened.Instance);
 
     /// <exception cref="ArgumentException">The configured list of members is empty.</exception>
     public static MetaClient Get(ActorSystem system) => system.WithExtension<MetaClient, Provider>();
@@ -129,7 +129,7 @@ internal sealed class MetaClient : IExtension
     };
 
     private Task<MetaResponse> CallAsync(string persistenceId, MetaRequest request) =>
-        _caller.Ask<MetaResponse>(new Caller.Call(persistenceId, request), _patience);
+        _caller.Ask<MetaResponse>(new Caller.Call(persistenceId, request), _askTimeout);
 
     public sealed class Provider : ExtensionIdProvider<MetaClient>
     {
@@ -153,22 +153,22 @@ internal sealed class MetaClient : IExtension
             public static readonly MemberOpened Instance = new();
         }
 
-        private sealed class Due
+        private sealed class TimerFired
         {
-            public static readonly Due Instance = new();
+            public static readonly TimerFired Instance = new();
         }
 
         private readonly MonotonicClock _clock = new(TimeProvider.System);
         private readonly MetaCalls<IActorRef> _calls;
-        private readonly MemberBook _book;
+        private readonly MemberCache _cache;
         private readonly NodeIdentity _identity;
         private readonly string _address;
         private TimeSpan? _due;
 
-        public Caller(MetaSettings settings, MemberBook book, NodeIdentity identity, string address)
+        public Caller(MetaSettings settings, MemberCache cache, NodeIdentity identity, string address)
         {
-            (_book, _identity, _address) = (book, identity, address);
-            var members = book.Current.Members;
+            (_cache, _identity, _address) = (cache, identity, address);
+            var members = cache.Current.Members;
             var nearest = 0;
             for (var i = 0; i < members.Count; i++)
             {
@@ -181,8 +181,8 @@ internal sealed class MetaClient : IExtension
 
         public ITimerScheduler Timers { get; set; } = null!;
 
-        public static Props Props(MetaSettings settings, MemberBook book, NodeIdentity identity, string address) =>
-            Akka.Actor.Props.Create(() => new Caller(settings, book, identity, address));
+        public static Props Props(MetaSettings settings, MemberCache cache, NodeIdentity identity, string address) =>
+            Akka.Actor.Props.Create(() => new Caller(settings, cache, identity, address));
 
         protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(RemotingLifecycleEvent));
 
@@ -198,25 +198,25 @@ internal sealed class MetaClient : IExtension
                     break;
                 case MetaResponse response:
                     // Update the members first: the answer may name a leader that only the newer table contains.
-                    if (response.Book is { } book && _book.Learn(book))
-                        _calls.SetMembers(_book.Current.Members);
+                    if (response.Book is { } book && _cache.Update(book))
+                        _calls.SetMembers(_cache.Current.Members);
                     _calls.Receive(response, now);
                     break;
                 case MembersChanged:
-                    _calls.SetMembers(_book.Current.Members);
+                    _calls.SetMembers(_cache.Current.Members);
                     break;
                 case MemberOpened:
                     _calls.Opened(_address, now);
                     break;
                 case AssociatedEvent e:
-                    _calls.Found(Show(e.RemoteAddress));
+                    _calls.Found(HostAndPort(e.RemoteAddress));
                     break;
                 case AssociationEvent e and (DisassociatedEvent or AssociationErrorEvent):
-                    _calls.Lost(Show(e.RemoteAddress), now);
+                    _calls.Lost(HostAndPort(e.RemoteAddress), now);
                     break;
                 case RemotingLifecycleEvent:
                     return;
-                case Due:
+                case TimerFired:
                     _due = null;
                     _calls.Advance(now);
                     break;
@@ -227,7 +227,7 @@ internal sealed class MetaClient : IExtension
 
             foreach (var attempt in _calls.Attempts)
             {
-                attempt.Request.BookRevision = _book.Current.Book.Revision;
+                attempt.Request.BookRevision = _cache.Current.Book.Revision;
                 attempt.Request.GroupId = _identity.GroupId;
                 Context.ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName)).Tell(attempt.Request, Self);
             }
@@ -239,14 +239,14 @@ internal sealed class MetaClient : IExtension
             Schedule(now);
         }
 
-        private static string Show(Address address) => $"{address.Host}:{address.Port}";
+        private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 
         private void Schedule(TimeSpan now)
         {
             if (_calls.NextEvent is not { } next || next == _due)
                 return;
             _due = next;
-            Timers.StartSingleTimer("due", Due.Instance, next > now ? next - now : TimeSpan.Zero);
+            Timers.StartSingleTimer("due", TimerFired.Instance, next > now ? next - now : TimeSpan.Zero);
         }
     }
 }

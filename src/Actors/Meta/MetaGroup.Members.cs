@@ -25,7 +25,7 @@ internal sealed partial class MetaGroup
     /// <summary>
     /// How long a member counts as alive after a sign of life. This is several heartbeats, so that a slow member doesn't block a change.
     /// </summary>
-    private static readonly TimeSpan _heardFor = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _livenessTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>After this time without a result, a step is planned again.</summary>
     private static readonly TimeSpan _stepTimeout = TimeSpan.FromSeconds(10);
@@ -37,7 +37,7 @@ internal sealed partial class MetaGroup
     /// How long a member that was started at a new address waits for an answer from its old address before it reports the new one to the group. Later
     /// it keeps asking the old address at this interval.
     /// </summary>
-    private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _oldAddressTimeout = TimeSpan.FromSeconds(3);
 
     private static readonly MetaQuery _lastPdEvent =
         new() { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId } };
@@ -61,12 +61,12 @@ internal sealed partial class MetaGroup
         public string What => Describe(Step);
     }
 
-    private sealed class BookAsked
+    private sealed class TableRequestEnded
     {
-        public static readonly BookAsked Instance = new();
+        public static readonly TableRequestEnded Instance = new();
     }
 
-    private readonly Dictionary<ulong, TimeSpan> _heard = [];
+    private readonly Dictionary<ulong, TimeSpan> _lastHeardAt = [];
     private readonly HashSet<ulong> _answering = [];
 
     /// <summary>Whether this directory has been admitted to the group. Only then does its member answer hellos according to the group's table.</summary>
@@ -74,19 +74,19 @@ internal sealed partial class MetaGroup
 
     private TimeSpan _servesSince;
     private TimeSpan _askedOldAddress;
-    private bool _reading;
-    private bool _asking;
-    private bool _toldRemoved;
+    private bool _isReadingRows;
+    private bool _isRequestingTable;
+    private bool _hasReportedRemoval;
     private RowsRead? _rows;
     private PeerStatus? _status;
 
     /// <summary>The state of the group; null unless this member is the leader.</summary>
     private MemberView? _view;
 
-    private TimeSpan _leadsSince;
+    private TimeSpan _leaderSince;
 
     private long _step;
-    private TimeSpan? _stepUntil;
+    private TimeSpan? _stepDeadline;
 
     private bool IsRemoved => _client.Book.Table is { } table && MemberTable.Find(table, _self) is { Removed: true };
 
@@ -113,8 +113,8 @@ internal sealed partial class MetaGroup
                 if (answered.Response is { } response)
                     answered.Sender.Tell(response);
                 return true;
-            case BookAsked:
-                _asking = false;
+            case TableRequestEnded:
+                _isRequestingTable = false;
                 return true;
             case MembersAnswered answered:
                 answered.Reply.Send(new MetaResponse { Members = answered.Response });
@@ -130,9 +130,9 @@ internal sealed partial class MetaGroup
 
     private void CheckRows()
     {
-        if (_reading)
+        if (_isReadingRows)
             return;
-        _reading = true;
+        _isReadingRows = true;
         var engine = _node.Engines.Data;
         _slowWorker.Tell(new SlowWorker.Run("reading the members of the meta group", () => ReadRows(engine)));
     }
@@ -153,21 +153,21 @@ internal sealed partial class MetaGroup
 
     private void OnRows(RowsRead rows)
     {
-        _reading = false;
+        _isReadingRows = false;
         _rows = rows;
         _client.Identity.SetCluster(rows.ClusterId);
         _client.PdJournal.Saw(rows.LastPdEvent);
         if (rows.Book is { } book)
-            _client.Learn(book);
+            _client.UpdateMembers(book);
         FollowAddresses();
         if (rows.Region is null)
-            AskForBook();
+            RequestMemberTable();
         else if (OldAddress(rows.Book?.Table) is { } old)
             Move(old);
         _node.MemberAcceptance = IsRemoved || IsVoterIn(rows.Region) ? Acceptance.Given : Acceptance.Awaited;
-        if (IsRemoved && rows.Region is null && !_toldRemoved)
+        if (IsRemoved && rows.Region is null && !_hasReportedRemoval)
         {
-            _toldRemoved = true;
+            _hasReportedRemoval = true;
             _log.MetaMemberRemoved(_self);
         }
 
@@ -196,8 +196,8 @@ internal sealed partial class MetaGroup
     private void Move(string oldAddress)
     {
         var now = _services.Clock.Now;
-        var isNew = now - _servesSince < _moveTime;
-        if (isNew || now - _askedOldAddress >= _moveTime)
+        var isNew = now - _servesSince < _oldAddressTimeout;
+        if (isNew || now - _askedOldAddress >= _oldAddressTimeout)
         {
             _askedOldAddress = now;
             Context.ActorSelection(NodePaths.UserActor(Context.System, oldAddress, NodePaths.MetaName))
@@ -205,14 +205,14 @@ internal sealed partial class MetaGroup
         }
 
         if (!isNew)
-            TellAddress();
+            PublishAddress();
     }
 
     private bool IsOwn(StoreHeader? header, ByteString token) =>
         header?.FromStoreId == _self && header.ToStoreId == _self && token == _admission.Membership.Token;
 
     /// <summary>Stops this member, because another process runs with the same directory or a copy of it. Only one of them may vote.</summary>
-    private void EndAsSecond(Address other)
+    private void StopAsDuplicate(Address other)
     {
         var why = $"member {_self} of the meta group runs at {other.Host}:{other.Port}. The directory {_node.Engines.Directory} of this node "
             + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
@@ -236,7 +236,7 @@ internal sealed partial class MetaGroup
     private void FollowAddresses()
     {
         // The table may still contain this node's old address.
-        _client.Found(_self, _address);
+        _client.RecordAddress(_self, _address);
         foreach (var member in _client.Members.Where(m => m.Id != _self))
         {
             if (_services.Addresses.GetValueOrDefault(member.Id) == member.Address)
@@ -250,7 +250,7 @@ internal sealed partial class MetaGroup
     /// Contacts members at their configured addresses if the table has different ones. If most members have moved at once, no leader can be elected
     /// to update the table. A member that receives such a message from a configured address uses that address from then on.
     /// </summary>
-    private void LookWhereListed()
+    private void TryConfiguredAddresses()
     {
         foreach (var member in _listed.Where(m => m.Id != _self && _services.Addresses.GetValueOrDefault(m.Id, m.Address) != m.Address))
         {
@@ -265,18 +265,18 @@ internal sealed partial class MetaGroup
             return;
         var from = Sender.Path.Address;
         var address = $"{from.Host}:{from.Port}";
-        if (_listed.Any(m => m.Id == storeId && m.Address == address) && _client.Found(storeId, address))
+        if (_listed.Any(m => m.Id == storeId && m.Address == address) && _client.RecordAddress(storeId, address))
             FollowAddresses();
     }
 
     /// <summary>
     /// Asks the group for its table of members. Without rows of its own, this member can't tell otherwise whether it still belongs to the group.
     /// </summary>
-    private void AskForBook()
+    private void RequestMemberTable()
     {
-        if (_asking)
+        if (_isRequestingTable)
             return;
-        _asking = true;
+        _isRequestingTable = true;
         AskAsync().PipeTo(Self);
 
         async Task<object> AskAsync()
@@ -290,16 +290,16 @@ internal sealed partial class MetaGroup
                 // The next check asks again.
             }
 
-            return BookAsked.Instance;
+            return TableRequestEnded.Instance;
         }
     }
 
     /// <summary>Records this node's new address in the table.</summary>
-    private void TellAddress()
+    private void PublishAddress()
     {
-        if (_asking)
+        if (_isRequestingTable)
             return;
-        _asking = true;
+        _isRequestingTable = true;
         var (self, address) = (_self, _address);
         TellAsync().PipeTo(Self);
 
@@ -314,7 +314,7 @@ internal sealed partial class MetaGroup
                 // The next check tries again.
             }
 
-            return BookAsked.Instance;
+            return TableRequestEnded.Instance;
         }
     }
 
@@ -337,7 +337,7 @@ internal sealed partial class MetaGroup
 
     /// <summary>
     /// Returns the table before its first change: the first configuration with the members' current addresses. This member's own entry keeps its old
-    /// address, because <see cref="TellAddress"/> reports the move.
+    /// address, because <see cref="PublishAddress"/> reports the move.
     /// </summary>
     private MetaMemberTable FirstTable() => _admission.Membership.First is { Count: > 0 } first
         ? MemberTable.Of(first.Select(f => f.Id == _self ? f : _client.Members.FirstOrDefault(m => m.Id == f.Id) ?? f))
@@ -383,7 +383,7 @@ internal sealed partial class MetaGroup
             return;
         }
 
-        if (request.List is null && _services.Clock.Now - _leadsSince < _heardFor)
+        if (request.List is null && _services.Clock.Now - _leaderSince < _livenessTimeout)
         {
             // Answer with an error after which the client retries. It would not retry a refusal.
             var why = $"member {_self} has just become leader, and does not know yet which members are alive";
@@ -431,36 +431,36 @@ internal sealed partial class MetaGroup
     {
         _status = status;
         if (status.Leader is null)
-            LookWhereListed();
+            TryConfiguredAddresses();
         if (status.Leader?.Id != _self || _rows?.Region is not { } region)
         {
             _view = null;
-            _heard.Clear();
+            _lastHeardAt.Clear();
             return;
         }
 
         var now = _services.Clock.Now;
         if (_view is null)
-            _leadsSince = now;
+            _leaderSince = now;
         // Ignore followers that have acknowledged nothing in this term, because a new leader first assumes that all followers are active.
         foreach (var follower in status.Followers.Where(f => f is { RecentlyActive: true, MatchIndex: > 0 }))
-            _heard[follower.Id] = now;
+            _lastHeardAt[follower.Id] = now;
         _view = new MemberView(
             status.Region, _self, status.LastIndex,
             status.Followers.ToDictionary(f => f.Id, f => f.MatchIndex),
-            _heard.Where(h => now - h.Value < _heardFor).Select(h => h.Key).Append(_self).ToHashSet());
-        if (_stepUntil is { } until && now < until)
+            _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet());
+        if (_stepDeadline is { } until && now < until)
             return;
         // Plan only if the table and the configuration were read together and are still current. The epoch in the request keeps the step from being
         // applied to a later configuration.
         if (_rows.Book is { Table: var table } && region.Equals(status.Region) && MemberPlan.Next(table, _view) is { } step)
-            Take(step, _rows.Book.Revision, status, now);
+            ExecuteStep(step, _rows.Book.Revision, status, now);
     }
 
-    private void Take(MemberStep step, ulong revision, PeerStatus status, TimeSpan now)
+    private void ExecuteStep(MemberStep step, ulong revision, PeerStatus status, TimeSpan now)
     {
         var (number, self) = (++_step, Self);
-        _stepUntil = now + _stepTimeout;
+        _stepDeadline = now + _stepTimeout;
         var peer = _services.Router.Find(MetaRegion.Id) ?? ActorRefs.Nobody;
         switch (step)
         {
@@ -486,14 +486,14 @@ internal sealed partial class MetaGroup
         if (ended.Failure is { } why)
         {
             // Try again at the next check, not at once: the step could be refused again immediately.
-            _stepUntil = null;
+            _stepDeadline = null;
             _log.MetaMembersNotChanged(ended.What, why);
             return;
         }
 
         _log.MetaMembersChanged(ended.What);
         // A leadership transfer has only started at this point.
-        _stepUntil = ended.Step is MemberStep.Transfer ? _services.Clock.Now + _transferTimeout : null;
+        _stepDeadline = ended.Step is MemberStep.Transfer ? _services.Clock.Now + _transferTimeout : null;
         // Read the rows again to see the result of the step.
         CheckRows();
     }

@@ -42,9 +42,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         public static readonly Added Instance = new();
     }
 
-    private sealed class SayHello
+    private sealed class SendHello
     {
-        public static readonly SayHello Instance = new();
+        public static readonly SendHello Instance = new();
     }
 
     private readonly IReadOnlyList<MetaMember> _listed;
@@ -95,7 +95,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     protected override void PreStart()
     {
         base.PreStart();
-        _client.Opened();
+        _client.NotifyMemberOpened();
         OpenServices(clusterId: 0, _self, APIVersion.V2, new StoreCounters(), ActorRefs.Nobody);
         var (engines, self, listed) = (_node.Engines, _self, _listed);
         _slowWorker.Tell(new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, listed)));
@@ -176,25 +176,25 @@ internal sealed partial class MetaGroup : PeerSupervisor
     private void Admit()
     {
         Become(Admitting);
-        Timers.StartPeriodicTimer("hello", SayHello.Instance, TimeSpan.Zero, _settings.Meta.MemberCheckInterval);
+        Timers.StartPeriodicTimer("hello", SendHello.Instance, TimeSpan.Zero, _settings.Meta.MemberCheckInterval);
     }
 
     private void Admitting(object message)
     {
         switch (message)
         {
-            case SayHello:
+            case SendHello:
                 foreach (var (to, hello) in _admission.Hellos(_address, _client.Members))
                     Context.ActorSelection(NodePaths.UserActor(Context.System, to.Address, NodePaths.MetaName)).Tell(hello, Self);
-                FoundIfComplete();
+                FoundGroupIfAdmitted();
                 break;
             case MetaHelloResponse response:
                 if (_admission.Receive(response) is { } why)
                     OnObstacle(why, response);
                 if (_admission.Membership.Added)
-                    TakePart();
+                    JoinAsAddedMember();
                 else
-                    FoundIfComplete();
+                    FoundGroupIfAdmitted();
                 break;
             case Founded founded:
                 Serve(null, founded.Start);
@@ -207,7 +207,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 throw new PeerFailedException($"{failed.What} failed", failed.Cause);
             default:
                 if (OnHello(message))
-                    FoundIfComplete();
+                    FoundGroupIfAdmitted();
                 else
                     Refuse(message);
                 break;
@@ -228,7 +228,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
             _log.MetaMemberWaits(_self, why);
     }
 
-    private void FoundIfComplete()
+    private void FoundGroupIfAdmitted()
     {
         if (!_admission.IsComplete || !Timers.IsTimerActive("hello"))
             return;
@@ -244,7 +244,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     }
 
     /// <summary>Records durably that this member was added to the group, then starts to serve.</summary>
-    private void TakePart()
+    private void JoinAsAddedMember()
     {
         if (!Timers.IsTimerActive("hello"))
             return;
@@ -266,7 +266,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
                     Sender.Tell(new MetaHelloResponse { Header = HeaderTo(_self), Token = self.Token });
                 return true;
             case MetaHelloResponse { Refused.Length: 0 } answer when _isAdmitted && IsOwn(answer.Header, answer.Token):
-                EndAsSecond(Sender.Path.Address);
+                StopAsDuplicate(Sender.Path.Address);
                 return true;
             case MetaHello hello:
                 if (_isAdmitted && _admission.WhyStray(hello) is null && !_admission.IsOfFounder(hello))
@@ -278,7 +278,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 recorded.Sender.Tell(recorded.Response);
                 return true;
             default:
-                return message is MetaHelloResponse or SayHello;
+                return message is MetaHelloResponse or SendHello;
         }
     }
 

@@ -17,7 +17,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(
             "tikv.store.disk_full", "1 if the store refuses writes because its disk is almost full, else 0",
             () => tikv.Disk.Full is null ? 0 : 1);
-        Gauge("tikv.gateway.requests", "Requests in progress on this node", () => tikv.Node?.Requests.Inside ?? 0);
+        Gauge("tikv.gateway.requests", "Requests in progress on this node", () => tikv.Node?.Requests.InFlight ?? 0);
         Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () => tikv.Counters.AcknowledgedWrites);
         Counter(
             "tikv.store.collected_records", "Old versions removed from regions that this store leads", () => tikv.Counters.CollectedRecords);

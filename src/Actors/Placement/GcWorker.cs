@@ -15,18 +15,18 @@ namespace TiKvActors.Actors.Placement;
 /// </summary>
 internal sealed class GcWorker : UntypedActor, IWithTimers
 {
-    private sealed class Look
+    private sealed class Poll
     {
-        public static readonly Look Instance = new();
+        public static readonly Poll Instance = new();
     }
 
     private sealed record Resolved(ulong SafePoint, int Locks);
 
     private sealed record Failed(string Why);
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(20);
 
-    private const int TimesAsked = 3;
+    private const int MaxAttempts = 3;
 
     /// <summary>More than twice the stores' <c>tikv.store.safe-ts-interval</c>.</summary>
     private static readonly TimeSpan PauseBetween = TimeSpan.FromSeconds(2.5);
@@ -53,7 +53,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     public static Props Props(ulong clusterId, APIVersion mode, PdSettings settings) =>
         Akka.Actor.Props.Create(() => new GcWorker(clusterId, mode, settings));
 
-    protected override void PreStart() => Timers.StartPeriodicTimer("look", Look.Instance, _interval);
+    protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
 
     protected override void PostStop() => _end.Cancel();
 
@@ -61,11 +61,11 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case Look when !_isRunning:
+            case Poll when !_isRunning:
                 _isRunning = true;
                 Context.Parent.Tell(PdState.BeginGc.Instance);
                 break;
-            case Look:
+            case Poll:
                 break;
             case AdvanceTxnSafePointResponse { NewTxnSafePoint: 0 }:
                 _isRunning = false;
@@ -108,17 +108,17 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     private async Task<int> ResolveAsync(ulong safePoint, IActorRef pd, ActorSystem system)
     {
         var stores = await pd.Ask<GetAllStoresResponse>(
-            new GetAllStoresRequest { Header = _header, ExcludeTombstoneStores = true }, Patience, _end.Token);
-        var lockless = await FindLocklessAsync(safePoint, [.. stores.Stores.Select(s => s.Address)], system);
-        var regions = new RegionCaller(new ActorTransport(system, pd, _gateway, _header.ClusterId), Patience, _end.Token);
+            new GetAllStoresRequest { Header = _header, ExcludeTombstoneStores = true }, RequestTimeout, _end.Token);
+        var lockless = await FindLockFreeRangesAsync(safePoint, [.. stores.Stores.Select(s => s.Address)], system);
+        var regions = new RegionCaller(new ActorTransport(system, pd, _gateway, _header.ClusterId), RequestTimeout, _end.Token);
         return await new OldLocks(regions, _mode).ResolveAllAsync(safePoint, lockless);
     }
 
     /// <summary>
     /// Returns the key ranges without locks older than the safe point, by start key. Most regions have no such locks, and their stores can tell
-    /// without waking the regions. A store may first have to advance its safe timestamps, so stores are asked up to <see cref="TimesAsked"/> times.
+    /// without waking the regions. A store may first have to advance its safe timestamps, so stores are asked up to <see cref="MaxAttempts"/> times.
     /// </summary>
-    private async Task<Dictionary<ByteString, ByteString>> FindLocklessAsync(
+    private async Task<Dictionary<ByteString, ByteString>> FindLockFreeRangesAsync(
         ulong safePoint, IReadOnlyCollection<string> addresses, ActorSystem system)
     {
         var lockless = new Dictionary<ByteString, ByteString>();
@@ -127,7 +127,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
             var answers = await Task.WhenAll(addresses.Select(a => AskStoreAsync(safePoint, a, system)));
             foreach (var range in answers.SelectMany(a => a.Ranges))
                 lockless[range.StartKey] = range.EndKey;
-            if (asked == TimesAsked || CoverAll(lockless))
+            if (asked == MaxAttempts || CoversAllKeys(lockless))
                 return lockless;
             await Task.Delay(PauseBetween, _end.Token);
         }
@@ -147,7 +147,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         }
     }
 
-    private static bool CoverAll(Dictionary<ByteString, ByteString> ranges)
+    private static bool CoversAllKeys(Dictionary<ByteString, ByteString> ranges)
     {
         var end = ByteString.Empty;
         do

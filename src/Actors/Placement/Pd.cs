@@ -42,7 +42,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     /// <summary>A caller that waits for timestamps.</summary>
     /// <param name="WantsMinimum">Whether the caller sent a <see cref="GetMinTSRequest"/>.</param>
-    private readonly record struct Asker(IActorRef Ref, bool WantsMinimum)
+    private readonly record struct TimestampCaller(IActorRef Ref, bool WantsMinimum)
     {
         public void Tell(TsoResponse answer) => Ref.Tell(WantsMinimum
             ? new GetMinTSResponse { Header = answer.Header, Timestamp = answer.Timestamp }
@@ -54,9 +54,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         public static readonly ReleaseTimedOut Instance = new();
     }
 
-    private sealed class LeaseOver
+    private sealed class LeaseExpired
     {
-        public static readonly LeaseOver Instance = new();
+        public static readonly LeaseExpired Instance = new();
     }
 
     private sealed class Schedule
@@ -72,9 +72,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         public static readonly RecordCluster Instance = new();
     }
 
-    private sealed class ClusterUnrecorded
+    private sealed class ClusterRecordFailed
     {
-        public static readonly ClusterUnrecorded Instance = new();
+        public static readonly ClusterRecordFailed Instance = new();
     }
 
     private sealed class ClusterRecorded
@@ -87,8 +87,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly PdState _state;
     private readonly MetaClient _group = MetaClient.Get(Context.System);
     private readonly MonotonicClock _clock;
-    private readonly TimestampOracle<Asker> _timestamps;
-    private readonly Random _chance = new();
+    private readonly TimestampOracle<TimestampCaller> _timestamps;
+    private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private readonly Meter _meter = new(Telemetry.MeterName);
     private readonly Counter<long> _endedOperators;
@@ -99,7 +99,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// <summary>
     /// The number of the last event applied to <see cref="_state"/>. <c>LastSequenceNr</c> also counts events that are still being persisted.
     /// </summary>
-    private long _appliedTo;
+    private long _appliedSequenceNr;
     private long _nextSnapshot;
 
     /// <summary>A time at which all recovered events were already in the journal.</summary>
@@ -109,7 +109,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         (_settings, _random, _clock) = (settings, random, _group.Clock);
         _state = new PdState(settings.Config, random.IncarnationId()) { MetaMembers = () => _group.Members };
-        _timestamps = new TimestampOracle<Asker>(settings.Timestamps);
+        _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _endedOperators = _meter.CreateCounter<long>("tikv.pd.operators", unit: null, "PD's changes of regions that have ended");
         JournalPluginId = "akka.persistence.journal.replicated";
         SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
@@ -145,13 +145,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _state.Apply(@event);
                 break;
             case RecoveryCompleted:
-                _appliedTo = LastSequenceNr;
+                _appliedSequenceNr = LastSequenceNr;
                 _storedBy = _group.PdJournal.StoredBy(LastSequenceNr);
                 ScheduleSnapshot();
                 if (_state.IsFounded)
                     Start([]);
                 else
-                    Found();
+                    FoundCluster();
                 break;
         }
     }
@@ -160,7 +160,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// Founds the cluster, unless this node's directory belongs to one: then its PD's state is in another meta group, and a second cluster would be
     /// founded.
     /// </summary>
-    private void Found()
+    private void FoundCluster()
     {
         if (_group.Identity.Current is not { ClusterId: not 0 and var existing })
         {
@@ -188,7 +188,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         Warn();
         var window = _state.TimestampWindow;
         _timestamps.Start(window?.End ?? 0, TimeSpan.FromMilliseconds(window?.LeaseMillis ?? 0), _storedBy);
-        AwaitLeaseOver();
+        WaitForLeaseExpiry();
         Self.Tell(RecordCluster.Instance);
         Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, _settings.ScheduleInterval);
         if (_settings is { Gateway: not null, Config.Gc: not null })
@@ -212,32 +212,32 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 break;
             case RecordCluster:
                 ClusterRecord.PutAsync(_group, _state.Cluster).PipeTo(
-                    Self, success: () => ClusterRecorded.Instance, failure: _ => ClusterUnrecorded.Instance);
+                    Self, success: () => ClusterRecorded.Instance, failure: _ => ClusterRecordFailed.Instance);
                 break;
-            case ClusterUnrecorded:
+            case ClusterRecordFailed:
                 // If the meta group doesn't answer, PD itself can't go on for long, either.
                 Timers.StartSingleTimer(nameof(RecordCluster), RecordCluster.Instance, _settings.RestartBackoff);
                 break;
             case ClusterRecorded:
                 break;
             case TsoRequest request:
-                TakeTimestamps(request, new Asker(Sender, WantsMinimum: false));
+                TakeTimestamps(request, new TimestampCaller(Sender, WantsMinimum: false));
                 break;
             case GetMinTSRequest request:
-                TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new Asker(Sender, WantsMinimum: true));
+                TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, WantsMinimum: true));
                 break;
             case StoreStatistics answer:
                 _state.StoreAnswered(answer.StoreId, $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}", _clock.Now);
                 break;
             case Schedule:
-                PersistAnd(_state.Schedule(_clock.Now, Time, _chance), Push);
+                PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
                 break;
             case Continue { Rest: var rest }:
                 Answer(rest(_clock.Now));
                 break;
-            case LeaseOver:
-                AwaitLeaseOver();
+            case LeaseExpired:
+                WaitForLeaseExpiry();
                 break;
             case Release:
                 BeginRelease();
@@ -265,21 +265,21 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         if (decision.StoreToAsk is { } address)
             Context.ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName)).Tell(new StoreStatisticsRequest(), Self);
         var sender = Sender;
-        PersistAnd(decision.Events, () =>
+        PersistThen(decision.Events, () =>
         {
             if (decision.Events.Count > 0)
                 _state.ObserveLeaders();
             sender.Tell(decision.Answer);
             foreach (var call in decision.Calls)
                 Context.ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName)).Tell(call.Message, Self);
-            Push();
+            PushOperatorSteps();
             if (decision.Events.OfType<StoreTableChanged>().Any())
                 Warn();
         });
     }
 
     /// <param name="then">Called once the events are durable and applied. Other commands wait until then.</param>
-    private void PersistAnd(IReadOnlyList<IMessage> events, Action then)
+    private void PersistThen(IReadOnlyList<IMessage> events, Action then)
     {
         var left = events.Count;
         if (left == 0)
@@ -299,7 +299,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>Sends regions' steps to the stores that lead them.</summary>
-    private void Push()
+    private void PushOperatorSteps()
     {
         foreach (var push in _state.TakePushes())
             Context.ActorSelection(NodePaths.UserActor(Context.System, push.Address, NodePaths.StoreName)).Tell(push.Steps, Self);
@@ -326,7 +326,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     // events are applied.
     private void SaveSnapshotIfDue()
     {
-        if (_appliedTo < _nextSnapshot || _appliedTo < LastSequenceNr)
+        if (_appliedSequenceNr < _nextSnapshot || _appliedSequenceNr < LastSequenceNr)
             return;
         SaveSnapshot(_state.ToSnapshot());
         ScheduleSnapshot();
@@ -336,13 +336,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         // A snapshot contains all regions.
         var interval = Math.Max(_settings.SnapshotInterval, _state.Regions.Count / 10);
-        _nextSnapshot = (_appliedTo / interval + 1) * interval;
+        _nextSnapshot = (_appliedSequenceNr / interval + 1) * interval;
     }
 
     private void Apply(IMessage @event)
     {
         _state.Apply(@event);
-        _appliedTo++;
+        _appliedSequenceNr++;
         if (@event is ClusterBootstrapped bootstrapped)
             _log.ClusterBootstrapped(bootstrapped.FirstRegion.Id, string.Join(", ", bootstrapped.FirstRegion.Peers.Select(p => p.StoreId)));
         else if (@event is StoreTableChanged { Store: var store })
@@ -357,7 +357,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private long Time => _timestamps.TimeAt(_clock.Now, _clock.UnixMilliseconds);
 
     /// <summary>Logs a warning if the wall clock is behind the timestamps by more than a window. After a restart, up to one window is normal.</summary>
-    private void LookAtClock()
+    private void WarnIfClockIsBehind()
     {
         var behind = TimeSpan.FromMilliseconds(Time - _clock.UnixMilliseconds);
         var isBehind = behind > _settings.Timestamps.Window;
@@ -367,17 +367,17 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>Waits until the previous incarnation's lease has expired, then issues timestamps.</summary>
-    private void AwaitLeaseOver()
+    private void WaitForLeaseExpiry()
     {
         if (_isReleasing)
             return;
         if (_timestamps.ServesFrom - _clock.Now is var left && left > TimeSpan.Zero)
-            Timers.StartSingleTimer(nameof(LeaseOver), LeaseOver.Instance, left);
+            Timers.StartSingleTimer(nameof(LeaseExpired), LeaseExpired.Instance, left);
         else
             IssueTimestamps();
     }
 
-    private void TakeTimestamps(TsoRequest request, Asker asker)
+    private void TakeTimestamps(TsoRequest request, TimestampCaller asker)
     {
         if (_state.Refuse(request) is { } refusal)
         {
@@ -400,7 +400,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         // The safe point can be ahead of the timestamps, for example if a clock that was ahead advanced it.
         _timestamps.Pass((long)_state.TxnSafePoint);
-        LookAtClock();
+        WarnIfClockIsBehind();
         _timestamps.Prepare(_clock.Now, _clock.UnixMilliseconds);
         foreach (var answer in _timestamps.TakeAnswers(_clock.Now))
             answer.Caller.Tell(_state.Timestamps(answer.Count, answer.Last));

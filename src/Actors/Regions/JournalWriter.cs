@@ -58,10 +58,10 @@ internal sealed class JournalWriter : UntypedActor
                     write.Event, write.SequenceNr, write.PersistenceId, sender: Sender, writerGuid: write.WriterId)));
                 break;
             case Flush:
-                HandOver();
+                SubmitWaiting();
                 break;
             case Finish finish:
-                HandOver();
+                SubmitWaiting();
                 Sender.Tell(new Finished(finish.Peer));
                 break;
             // The journal answers for every event, in the name of its sender.
@@ -85,7 +85,7 @@ internal sealed class JournalWriter : UntypedActor
         }
     }
 
-    private void HandOver()
+    private void SubmitWaiting()
     {
         if (_waiting.Count == 0)
             return;

@@ -328,7 +328,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Woke() => _services.Store.Tell(StoreMessage.PeerWoke.Instance, Self);
 
     void IPeerHost.MakeSnapshot(SnapshotRequest request) =>
-        _services.SnapshotSource.Tell(new SnapshotSource.Make(_start.RegionId, request.To, request.MinIndex));
+        _services.SnapshotSource.Tell(new SnapshotSource.MakeSnapshot(_start.RegionId, request.To, request.MinIndex));
 
     void IPeerHost.PullSnapshot(RaftMessage announcement) => _services.Store.Tell(new StoreMessage.PullSnapshot(announcement));
 

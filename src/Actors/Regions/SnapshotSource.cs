@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Regions;
 internal sealed class SnapshotSource : UntypedActor, IWithTimers
 {
     /// <summary>Sent by a leader that needs a snapshot for a follower. Answered with <see cref="PeerMessage.SnapshotMade"/>.</summary>
-    public sealed record Make(ulong RegionId, ulong ToPeer, ulong MinIndex);
+    public sealed record MakeSnapshot(ulong RegionId, ulong ToPeer, ulong MinIndex);
 
     private sealed record PausedChunk(SnapshotChunkResponse Chunk, IActorRef Receiver);
 
@@ -49,7 +49,7 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case Make make:
+            case MakeSnapshot make:
                 _offers.Make(make.RegionId, make.ToPeer, make.MinIndex, Sender, _clock.Now);
                 break;
             case SnapshotChunkRequest request:

@@ -9,7 +9,7 @@ namespace TiKvActors.Actors.Regions;
 internal static class StoreMessage
 {
     /// <summary>Sent by a peer that has a message for a store without a link.</summary>
-    public sealed record LinkWanted(ulong StoreId);
+    public sealed record LinkNeeded(ulong StoreId);
 
     /// <summary>Sent when a split was applied here, to start the peers of the new regions.</summary>
     public sealed record RegionsCreated(IReadOnlyList<Region> Regions, bool Campaign);

@@ -129,7 +129,7 @@ internal sealed record StoreServices
         }
         else
         {
-            Store.Tell(new StoreMessage.LinkWanted(message.ToPeer.StoreId));
+            Store.Tell(new StoreMessage.LinkNeeded(message.ToPeer.StoreId));
         }
     }
 

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Routing;
 /// <param name="mode">The cluster's API mode.</param>
 internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRequests
 {
-    private const uint LocksAPage = 256;
+    private const uint LocksPerPage = 256;
 
     /// <summary>
     /// The limit of one response. A page of locks with the longest keys takes half of it; a frame of the actor protocol has room for twice as much.
@@ -47,7 +47,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
             var page = await regions.AskAsync<ScanLockResponse>(start, ContextOf(APIVersion.V1), asked =>
             {
                 region = asked;
-                return new ScanLockRequest { MaxVersion = safePoint - 1, Limit = LocksAPage, AllKeyspaces = true };
+                return new ScanLockRequest { MaxVersion = safePoint - 1, Limit = LocksPerPage, AllKeyspaces = true };
             });
             if (page.Error is { } error)
                 throw new RegionCallException($"the locks of region {region.Id} cannot be read: {error}");

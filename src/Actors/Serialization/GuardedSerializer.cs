@@ -79,7 +79,7 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
         {
             var message = _inner is SerializerWithStringManifest inner
                 ? inner.FromBinary(bytes, manifest) : _inner.FromBinary(bytes, _allowed[manifest]!);
-            return Objection(message) is { } why ? throw Refused(manifest, why) : message;
+            return WhyRefused(message) is { } why ? throw Refused(manifest, why) : message;
         }
         catch (Exception e) when (e is not SerializationException)
         {
@@ -94,7 +94,7 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
     private bool IsAllowed(string manifest) => _allowed.ContainsKey(manifest) || _allowed.ContainsKey(Any);
 
     /// <returns>The reason to refuse the message; null if it is allowed.</returns>
-    private static string? Objection(object? message) => message switch
+    private static string? WhyRefused(object? message) => message switch
     {
         ActorSelectionMessage { Elements.Length: > MaxSteps } => $"the path of the actor selection has more than {MaxSteps} elements",
         // Matching a wildcard takes exponential time for some patterns.

@@ -83,7 +83,7 @@ public sealed class TikvSharding : IExtension
         List<string>? chosen = shardIds?.ToList();
         if (chosen is { Count: 0 })
             return null;
-        if (Oldest() is not { } oldest)
+        if (OldestMember() is not { } oldest)
             return $"no member with the role {Role} is up";
         var request = new MoveShardsRequest { TypeName = typeName, ShardIds = { chosen ?? [] } };
         try
@@ -101,7 +101,7 @@ public sealed class TikvSharding : IExtension
     internal void Register(string typeName, RegionLeaderAllocationStrategy strategy) => _strategies[typeName] = strategy;
 
     /// <summary>Returns the node on which the coordinators run. While a coordinator moves to another node, no shards are rebalanced anyway.</summary>
-    private Address? Oldest() => _cluster.State.Members
+    private Address? OldestMember() => _cluster.State.Members
         .Where(m => m.Status == MemberStatus.Up && m.HasRole(Role)).Order(Member.AgeOrdering).FirstOrDefault()?.Address;
 
     private MoveShardsResponse Accept(MoveShardsRequest request)

@@ -39,9 +39,9 @@ internal sealed class DiskState
 /// </summary>
 internal sealed class DiskWatch : UntypedActor, IWithTimers
 {
-    private sealed class Look
+    private sealed class Poll
     {
-        public static readonly Look Instance = new();
+        public static readonly Poll Instance = new();
     }
 
     private readonly string _directory;
@@ -49,7 +49,7 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     private readonly Func<string, long> _freeSpace;
     private readonly DiskState _state;
     private readonly ILoggingAdapter _log = Context.GetLogger();
-    private bool _isBlind;
+    private bool _isFreeSpaceUnknown;
 
     public DiskWatch(string directory, DiskSettings settings, Func<string, long> freeSpace, DiskState state)
     {
@@ -68,12 +68,12 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     protected override void PreStart()
     {
         Measure();
-        Timers.StartPeriodicTimer("look", Look.Instance, _settings.CheckInterval);
+        Timers.StartPeriodicTimer("poll", Poll.Instance, _settings.CheckInterval);
     }
 
     protected override void OnReceive(object message)
     {
-        if (message is Look)
+        if (message is Poll)
             Measure();
         else
             Unhandled(message);
@@ -86,14 +86,14 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
         {
             free = _freeSpace(_directory);
             _state.Capacity = DiskSpace.TotalBytes(_directory);
-            _isBlind = false;
+            _isFreeSpaceUnknown = false;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // Keep the last known state. If the disk is gone, the engines will report it.
-            if (!_isBlind)
+            if (!_isFreeSpaceUnknown)
                 _log.FreeSpaceUnknown(_directory, e);
-            _isBlind = true;
+            _isFreeSpaceUnknown = true;
             return;
         }
 

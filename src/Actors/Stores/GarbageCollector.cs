@@ -21,9 +21,9 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     /// Sent when PD has reported its safe point, even if that hasn't changed. It is sent more often than the receive timeout, so it must not reset
     /// that timeout.
     /// </summary>
-    public sealed class Look : INotInfluenceReceiveTimeout
+    public sealed class SafePointReported : INotInfluenceReceiveTimeout
     {
-        public static readonly Look Instance = new();
+        public static readonly SafePointReported Instance = new();
     }
 
     private sealed class NextPage
@@ -31,9 +31,9 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         public static readonly NextPage Instance = new();
     }
 
-    private const int PausePerWork = 2;
+    private const int PauseToWorkRatio = 2;
 
-    private static readonly TimeSpan PagePatience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan PageTimeout = TimeSpan.FromSeconds(20);
 
     private readonly StoreServices _services;
     private readonly KnownSafePoints _safePoints;
@@ -80,11 +80,11 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case Look when _walk is null && _safePoints.Gc > 0 && _services.HasTransactions:
+            case SafePointReported when _walk is null && _safePoints.Gc > 0 && _services.HasTransactions:
                 _regions.Begin([.. _services.Counters.Led], _safePoints.Gc);
                 BeginWalk(TimeSpan.Zero);
                 break;
-            case Look:
+            case SafePointReported:
                 break;
             case NextPage when _walk is { } walk:
                 AskForPage(walk);
@@ -140,14 +140,14 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
             return;
         }
 
-        var (from, safePoint, deadline) = (walk.From, walk.SafePoint, walk.AskedAt + PagePatience);
+        var (from, safePoint, deadline) = (walk.From, walk.SafePoint, walk.AskedAt + PageTimeout);
         var scope = new RequestScope(new PageResponder(Self, walk), _services.ApiVersion, int.MaxValue, new RegionLog(_log));
         peer.Tell(new PeerMessage.SubmitInternal(context =>
         {
             var request = new GCRequest { Context = context, SafePoint = safePoint, OnePage = true, StartKey = from };
             return new TxnRequest(request, new CollectGarbage(request), deadline, scope);
         }));
-        SetReceiveTimeout(2 * PagePatience);
+        SetReceiveTimeout(2 * PageTimeout);
     }
 
     private void OnPage(Walk walk, GCResponse page)
@@ -167,7 +167,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         walk.Removed += page.Removed;
         _services.Counters.AddCollectedRecords(page.Removed);
         var atRate = TimeSpan.FromSeconds((double)page.Removed / _settings.RecordsPerSecond) - took;
-        var pause = atRate > PausePerWork * took ? atRate : PausePerWork * took;
+        var pause = atRate > PauseToWorkRatio * took ? atRate : PauseToWorkRatio * took;
         if (!page.ResumeKey.IsEmpty)
         {
             walk.From = page.ResumeKey;

@@ -19,9 +19,9 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class LockCleaner : UntypedActor, IWithTimers
 {
-    private sealed class Look
+    private sealed class Poll
     {
-        public static readonly Look Instance = new();
+        public static readonly Poll Instance = new();
     }
 
     private sealed record Cleaned(int Locks, Exception? Problem);
@@ -32,7 +32,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// </summary>
     private const int MaxLocks = 512;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
     private readonly StoreServices _services;
     private readonly TimeSpan _interval;
@@ -52,7 +52,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         var transport = new ActorTransport(
             Context.System, services.Pd, services.Settings.Gateway, services.ClusterId, services.StoreId,
             Context.ActorSelection(NodePaths.LocalKv));
-        _regions = new RegionCaller(transport, Patience, _end.Token);
+        _regions = new RegionCaller(transport, RequestTimeout, _end.Token);
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -60,7 +60,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     public static Props Props(StoreServices services, TimeSpan interval) =>
         Akka.Actor.Props.Create(() => new LockCleaner(services, interval)).WithDispatcher("tikv.dispatchers.slow");
 
-    protected override void PreStart() => Timers.StartPeriodicTimer("look", Look.Instance, _interval);
+    protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
 
     protected override void PostStop() => _end.Cancel();
 
@@ -81,7 +81,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case Look when !_isCleaning && _services.HasTransactions:
+            case Poll when !_isCleaning && _services.HasTransactions:
                 if (Find() is { Count: > 0 } abandoned)
                 {
                     _isCleaning = true;
@@ -89,7 +89,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 }
 
                 break;
-            case Look:
+            case Poll:
                 break;
             case LocklessRangesRequest request:
                 using (var snapshot = _services.Engines.Data.NewSnapshot())
@@ -112,7 +112,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
                 _log.LocksResolved(cleaned.Locks);
                 if (!_next.IsEmpty)
-                    Self.Tell(Look.Instance);
+                    Self.Tell(Poll.Instance);
                 break;
             default:
                 Unhandled(message);
@@ -140,7 +140,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private async Task<int> CleanAsync(List<LockInfo> abandoned)
     {
         var header = new RequestHeader { ClusterId = _services.ClusterId, SenderId = _services.StoreId };
-        var issued = await _services.Pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, Patience, _end.Token);
+        var issued = await _services.Pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, RequestTimeout, _end.Token);
         if (issued.Header.Error is { } error)
             throw new RegionCallException($"PD did not issue a timestamp: {error.Message}");
         var now = TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);

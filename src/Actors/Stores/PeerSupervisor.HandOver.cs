@@ -9,10 +9,10 @@ namespace TiKvActors.Actors.Stores;
 internal abstract partial class PeerSupervisor
 {
     /// <summary>
-    /// Asks the supervisor to move leadership to other stores. Answered with <see cref="HandedOver"/>, after <paramref name="Patience"/> at the
+    /// Asks the supervisor to move leadership to other stores. Answered with <see cref="HandedOver"/>, after <paramref name="Timeout"/> at the
     /// latest. Sent only once in the supervisor's life.
     /// </summary>
-    public sealed record HandOver(TimeSpan Patience);
+    public sealed record HandOver(TimeSpan Timeout);
 
     /// <param name="Remaining">The number of regions that may still be led here.</param>
     public sealed record HandedOver(int Remaining);
@@ -43,7 +43,7 @@ internal abstract partial class PeerSupervisor
         _handOverWanted = Sender;
         foreach (var (regionId, peer) in _services.Router.Peers)
             HandOverFrom(peer, regionId);
-        Timers.StartSingleTimer(HandOverTimer, HandOverExpired.Instance, wanted.Patience);
+        Timers.StartSingleTimer(HandOverTimer, HandOverExpired.Instance, wanted.Timeout);
         EndHandOverIfDone();
     }
 

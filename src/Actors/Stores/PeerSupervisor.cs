@@ -214,7 +214,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             case HandOverExpired:
                 EndHandOver();
                 return true;
-            case StoreMessage.LinkWanted wanted:
+            case StoreMessage.LinkNeeded wanted:
                 LinkTo(wanted.StoreId);
                 return true;
             case Terminated terminated:

@@ -18,20 +18,20 @@ internal sealed partial class Store
     public sealed record KeyKindKnown(KeyKind Kind);
 
     /// <summary>The last sender of <see cref="ChooseKeyKind"/>. One is enough: there is only one gateway, and it asks again after a timeout.</summary>
-    private IActorRef? _waitsForKeyKind;
+    private IActorRef? _keyKindRequester;
 
     private bool MustLearnKeyKind => _services is { ApiVersion: APIVersion.V1, KeyKind: KeyKind.Unknown };
 
-    private void Choose(KeyKind kind)
+    private void RecordKeyKind(KeyKind kind)
     {
-        _waitsForKeyKind = Sender;
+        _keyKindRequester = Sender;
         if (MustLearnKeyKind)
             _pd.Tell(new ChooseKeyKindRequest { Header = PdHeader(), KeyKind = kind }, Self);
         else
-            TellKeyKind();
+            ReplyWithKeyKind();
     }
 
-    private void Learn(KeyKind kind)
+    private void LearnKeyKind(KeyKind kind)
     {
         if (kind == KeyKind.Unknown || !MustLearnKeyKind)
             return;
@@ -46,12 +46,12 @@ internal sealed partial class Store
     private void OnRecorded(KeyKind kind)
     {
         _services.KeyKind = kind;
-        TellKeyKind();
+        ReplyWithKeyKind();
     }
 
-    private void TellKeyKind()
+    private void ReplyWithKeyKind()
     {
-        _waitsForKeyKind?.Tell(new KeyKindKnown(_services.KeyKind));
-        _waitsForKeyKind = null;
+        _keyKindRequester?.Tell(new KeyKindKnown(_services.KeyKind));
+        _keyKindRequester = null;
     }
 }

@@ -46,7 +46,7 @@ internal sealed partial class Store
     private readonly List<RegionHeartbeat> _heartbeats = [];
 
     /// <summary>The address from which each store last sent, if it is the store's registered one.</summary>
-    private readonly Dictionary<ulong, Address> _heardFrom = [];
+    private readonly Dictionary<ulong, Address> _senderAddresses = [];
     private TimeSpan _storesAskedAt;
 
     private LoadTotals _reportedLoad;
@@ -213,10 +213,10 @@ internal sealed partial class Store
                     OnRegionHeartbeat(heartbeat);
                 return true;
             case ClusterEvent.IMemberEvent { Member: { Status: MemberStatus.Down or MemberStatus.Exiting or MemberStatus.Removed } gone }:
-                Miss(gone.Address);
+                OnNodeLost(gone.Address);
                 return true;
             case ClusterEvent.UnreachableMember { Member: var unreachable }:
-                Miss(unreachable.Address);
+                OnNodeLost(unreachable.Address);
                 return true;
             case ClusterEvent.IClusterDomainEvent:
                 return true;
@@ -235,10 +235,10 @@ internal sealed partial class Store
                 CheckIdentity(identity);
                 return true;
             case ChooseKeyKind choice:
-                Choose(choice.Kind);
+                RecordKeyKind(choice.Kind);
                 return true;
             case ChooseKeyKindResponse { Header.Error: null } response:
-                Learn(response.KeyKind);
+                LearnKeyKind(response.KeyKind);
                 return true;
             case KeyKindKnown recorded:
                 OnRecorded(recorded.Kind);
@@ -275,7 +275,7 @@ internal sealed partial class Store
             case GetGCStateResponse { Header.Error: null, GcState: { } state } answer:
                 _node.SafePoints.Learn(state.TxnSafePoint, state.GcSafePoint);
                 _node.PdTime.Learn((long)answer.NowMillis);
-                _collector.Tell(GarbageCollector.Look.Instance);
+                _collector.Tell(GarbageCollector.SafePointReported.Instance);
                 return true;
             case FirstPeerWritten written:
                 _peers.FirstWritten(written.RegionId, written.Start);
@@ -289,7 +289,7 @@ internal sealed partial class Store
     }
 
     /// <summary>Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's answers.</summary>
-    private bool IsFromPd => Context.System.Settings.HasCluster && PdSingleton.Has(Sender.Path)
+    private bool IsFromPd => Context.System.Settings.HasCluster && PdSingleton.IsPdPath(Sender.Path)
         || Sender.Path.Elements.Take(_pdPath.Elements.Count).SequenceEqual(_pdPath.Elements)
         && (Sender.Path.Address.HasLocalScope || Sender.Path.Address == _pdPath.Address);
 
@@ -308,7 +308,7 @@ internal sealed partial class Store
     private void CheckIdentity(GetClusterIdentityResponse identity)
     {
         if (identity.Header.ClusterId == _services.ClusterId)
-            Learn(identity.KeyKind);
+            LearnKeyKind(identity.KeyKind);
         if (identity.Header.ClusterId != 0 && identity.Header.ClusterId != _services.ClusterId)
         {
             OnRefused(
@@ -407,11 +407,11 @@ internal sealed partial class Store
     protected override void HeardFrom(ulong storeId, bool isAccepted)
     {
         var from = Sender.Path.Address;
-        if (_heardFrom.TryGetValue(storeId, out var last) && last.Equals(from))
+        if (_senderAddresses.TryGetValue(storeId, out var last) && last.Equals(from))
             return;
         if (_services.Addresses.TryGetValue(storeId, out var told) && told == $"{from.Host}:{from.Port}")
         {
-            _heardFrom[storeId] = from;
+            _senderAddresses[storeId] = from;
             return;
         }
 
@@ -449,7 +449,7 @@ internal sealed partial class Store
     /// Wakes hibernated peers that depend on a node which the Akka cluster reports as lost. The cluster may notice the loss earlier than this store,
     /// whose own connection can hang without an error.
     /// </summary>
-    private void Miss(Address node)
+    private void OnNodeLost(Address node)
     {
         foreach (var (storeId, address) in _services.Addresses)
         {

@@ -12,7 +12,7 @@ internal sealed partial class Store
     private sealed record RegionsRead(ulong Number, IReadOnlyList<Region> Regions);
 
     /// <summary>The number of the question that the store is working on; 0 if there is none.</summary>
-    private ulong _answering;
+    private ulong _currentRecoveryRequest;
 
     private void OnRecovery(StorePeersResponse wanted)
     {
@@ -23,9 +23,9 @@ internal sealed partial class Store
         foreach (var region in wanted.Created)
             CreateFirstPeer(region);
         // PD repeats its question if the answer takes long.
-        if (wanted.Number == 0 || wanted.Number == _answering)
+        if (wanted.Number == 0 || wanted.Number == _currentRecoveryRequest)
             return;
-        _answering = wanted.Number;
+        _currentRecoveryRequest = wanted.Number;
         var engine = _services.Engines.Data;
         _slowWorker.Tell(new SlowWorker.Run("reading the regions for PD", () => new RegionsRead(wanted.Number, PeerStates.RegionsIn(engine))), Self);
     }
@@ -33,8 +33,8 @@ internal sealed partial class Store
     /// <summary>Sends the regions in messages of limited size. A store without regions sends an empty one.</summary>
     private void ReportRegions(RegionsRead read)
     {
-        if (read.Number == _answering)
-            _answering = 0;
+        if (read.Number == _currentRecoveryRequest)
+            _currentRecoveryRequest = 0;
         for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += MaxHeartbeats)
         {
             _pd.Tell(new StorePeersRequest

@@ -44,13 +44,13 @@ internal static class BenchReport
 
         output.Line(Text($"servers      CPU {cost.Cpu.TotalSeconds:0.0} s, memory {cost.MemoryBytes / 1048576.0:N0} MiB"));
         if (result.Done > 0)
-            output.Line(CpuForEach(result, cost));
+            output.Line(CpuPerOperation(result, cost));
         output.Line(
             Text($"journals     {cost.AcknowledgedWrites:N0} writes acknowledged, ")
             + Text($"{cost.JournalEvents:N0} events in {cost.JournalBatches:N0} batches, {cost.JournalSyncs:N0} syncs"));
     }
 
-    private static string CpuForEach(LoadResult result, ServerCost cost)
+    private static string CpuPerOperation(LoadResult result, ServerCost cost)
     {
         var done = (double)result.Done * result.Options.Batch;
         var (generator, servers) = (result.Generator.Cpu.TotalMicroseconds / done, cost.Cpu.TotalMicroseconds / done);

@@ -27,9 +27,9 @@ internal sealed class TxnLoad(TransactionApi client, int writes, bool pessimisti
             {
                 for (var i = 0; i < writes; i++)
                 {
-                    var written = i == 0 ? key : apart ? KeyApart(key, i) : KeyBehind(key, i);
+                    var written = i == 0 ? key : apart ? DistantKey(key, i) : AdjacentKey(key, i);
                     if (increments)
-                        CountUp(value, await transaction.LockAsync(written, null, cancellation));
+                        IncrementCounter(value, await transaction.LockAsync(written, null, cancellation));
                     await transaction.PutAsync(written, value, cancellation);
                 }
             },
@@ -47,7 +47,7 @@ internal sealed class TxnLoad(TransactionApi client, int writes, bool pessimisti
         return sum;
     }
 
-    private static byte[] KeyBehind(byte[] key, int number)
+    private static byte[] AdjacentKey(byte[] key, int number)
     {
         var behind = new byte[key.Length + sizeof(int)];
         key.CopyTo(behind, 0);
@@ -56,10 +56,10 @@ internal sealed class TxnLoad(TransactionApi client, int writes, bool pessimisti
     }
 
     /// <summary>Returns a key that sorts behind all keys of smaller numbers. The load's own keys have the number 0.</summary>
-    private static byte[] KeyApart(byte[] key, int number) =>
+    private static byte[] DistantKey(byte[] key, int number) =>
         [.. LoadGenerator.FirstKey, .. Encoding.ASCII.GetBytes("x" + number.ToString("D6", CultureInfo.InvariantCulture)), .. key.AsSpan(LoadGenerator.FirstKey.Length)];
 
-    private static void CountUp(byte[] value, byte[]? before) =>
+    private static void IncrementCounter(byte[] value, byte[]? before) =>
         BinaryPrimitives.WriteInt64BigEndian(value, unchecked((before is null ? 0 : Counter(before)) + 1));
 
     private static long Counter(byte[] value) => value.Length < CounterBytes ? 0 : BinaryPrimitives.ReadInt64BigEndian(value);

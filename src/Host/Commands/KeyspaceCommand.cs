@@ -16,11 +16,11 @@ internal static class KeyspaceCommand
         {
             New(common),
             List(common),
-            OnOne(common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) => Task.FromResult(found)),
-            OnOne(
+            KeyspaceSubcommand(common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) => Task.FromResult(found)),
+            KeyspaceSubcommand(
                 common, "disable", "Stop clients from opening a keyspace, and keep its data; exit status 3 if it does not exist",
                 (admin, found, cancellation) => admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Disabled, cancellation)),
-            OnOne(
+            KeyspaceSubcommand(
                 common, "enable", "Let clients open a disabled keyspace again; exit status 3 if it does not exist",
                 (admin, found, cancellation) => admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Enabled, cancellation)),
         };
@@ -43,7 +43,7 @@ internal static class KeyspaceCommand
         return command;
     }
 
-    private static Command OnOne(
+    private static Command KeyspaceSubcommand(
         CommonOptions common, string verb, string description, Func<AdminApi, KeyspaceMeta, CancellationToken, Task<KeyspaceMeta>> run)
     {
         var name = new Argument<string>("NAME") { Description = "Name of the keyspace" };

@@ -31,7 +31,7 @@ internal static class Numbers
             && T.TryParse(text, CultureInfo.InvariantCulture, out var given) ? given : null;
 
     /// <returns>A message for a text that is not a valid number; null for any other error.</returns>
-    public static string? Complaint(ParseError error)
+    public static string? DescribeError(ParseError error)
     {
         var (name, type) = error.SymbolResult switch
         {

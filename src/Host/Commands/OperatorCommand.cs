@@ -26,7 +26,7 @@ internal static class OperatorCommand
     }
 
     /// <summary>Reports an operator that has just begun.</summary>
-    public static void Begun(Output output, Operator begun)
+    public static void PrintStarted(Output output, Operator begun)
     {
         if (output.Json)
             Json(output, begun);
@@ -80,7 +80,7 @@ internal static class OperatorCommand
         var command = new Command(name, $"{description}\n\nExample: ./tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}");
         ids.ForEach(command.Add);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-            Begun(output, await run(admin, [.. ids.Select(parsed.GetRequiredValue)], cancellation))));
+            PrintStarted(output, await run(admin, [.. ids.Select(parsed.GetRequiredValue)], cancellation))));
         return command;
     }
 

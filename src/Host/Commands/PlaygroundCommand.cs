@@ -10,7 +10,7 @@ namespace TiKvActors.Host.Commands;
 /// </summary>
 internal static class PlaygroundCommand
 {
-    private const int MostStores = 9;
+    private const int MaxStores = 9;
     private const int DefaultStores = 3;
 
     public static Command Create()
@@ -23,8 +23,8 @@ internal static class PlaygroundCommand
         };
         stores.Validators.Add(result =>
         {
-            if (result.Given<int>() is < 1 or > MostStores)
-                result.AddError($"--stores must be from 1 to {MostStores}");
+            if (result.Given<int>() is < 1 or > MaxStores)
+                result.AddError($"--stores must be from 1 to {MaxStores}");
         });
         var pds = new Option<int?>("--pds")
         {

@@ -206,7 +206,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "merge",
             "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\nExample: ./tkv ctl region merge 4 8") { id, into };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.Begun(output, await admin.MergeRegionAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(into), cancellation))));
+            OperatorCommand.PrintStarted(output, await admin.MergeRegionAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(into), cancellation))));
         return command;
     }
 
@@ -216,7 +216,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "transfer-leader", "Let another store lead a region\n\nExample: ./tkv ctl region transfer-leader 4 2") { id, store };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.Begun(
+            OperatorCommand.PrintStarted(
                 output, await admin.TransferLeaderAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(store), cancellation))));
         return command;
     }
@@ -227,7 +227,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "scatter", "Move the replicas and the leader of a region to stores that have few\n\nExample: ./tkv ctl region scatter 4") { id };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.Begun(output, await admin.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation))));
+            OperatorCommand.PrintStarted(output, await admin.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation))));
         return command;
     }
 

@@ -171,7 +171,7 @@ internal static class StoreCommand
         ["store", "address", "state", "last heartbeat", "regions", "leaders", "size", "labels"],
         stores.Select(s => new[]
         {
-            Text(s.Store.Id), s.Store.Address, State(s), Silence(s), Text(s.Regions), Text(s.Leaders), Sizes.Text(s.RegionsSize), Labels(s),
+            Text(s.Store.Id), s.Store.Address, State(s), SinceLastHeartbeat(s), Text(s.Regions), Text(s.Leaders), Sizes.Text(s.RegionsSize), Labels(s),
         }));
 
     private static void Details(Output output, StoreStatus store, Policy policy)
@@ -180,7 +180,7 @@ internal static class StoreCommand
         output.Line($"address   {store.Store.Address}");
         output.Line($"clients   {(store.Store.ClientAddress.Length > 0 ? store.Store.ClientAddress : "-")}");
         output.Line($"state     {State(store)}");
-        output.Line($"heartbeat {Silence(store)}");
+        output.Line($"heartbeat {SinceLastHeartbeat(store)}");
         output.Line($"regions   {Text(store.Regions)}, leader of {Text(store.Leaders)}");
         output.Line($"labels    {Labels(store)}");
         output.Line($"size      {Sizes.Text(store.RegionsSize)}");
@@ -230,7 +230,7 @@ internal static class StoreCommand
 
     private static string Name(StoreCondition condition) => condition.ToString().ToLowerInvariant();
 
-    private static string Silence(StoreStatus store) => store.Condition == StoreCondition.Tombstone
+    private static string SinceLastHeartbeat(StoreStatus store) => store.Condition == StoreCondition.Tombstone
         ? "-"
         : string.Create(CultureInfo.InvariantCulture, $"{store.SilentMillis / 1000.0:0.0} s ago");
 

@@ -15,9 +15,9 @@ public static class Tkv
     {
         // Use UTF-8 for keys and values in every locale: the locale's own character set may lack some of their characters.
         Console.InputEncoding = Console.OutputEncoding = new UTF8Encoding(encoderShouldEmitUTF8Identifier: false);
-        if (SystemText.Complaint(args) is { } complaint)
+        if (SystemText.FindEncodingError(args) is { } encodingError)
         {
-            Console.Error.Write($"tkv: {complaint}\n");
+            Console.Error.Write($"tkv: {encodingError}\n");
             return ExitCode.BadUsage;
         }
 
@@ -37,7 +37,7 @@ public static class Tkv
         if (parsed.Errors.Count > 0)
         {
             foreach (var error in parsed.Errors)
-                io.Error.Write($"tkv: {Numbers.Complaint(error) ?? error.Message}\n");
+                io.Error.Write($"tkv: {Numbers.DescribeError(error) ?? error.Message}\n");
             io.Error.Write($"tkv: '{CommandPath(parsed)} --help' shows the usage\n");
             return ExitCode.BadUsage;
         }

@@ -16,7 +16,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     /// <summary>How long an orderly stop may take before the process is killed. The store may wait for transactions (tikv.txn.drain-timeout).</summary>
     private static readonly TimeSpan _stopTimeout = TimeSpan.FromSeconds(60);
 
-    private readonly SemaphoreSlim _asking = new(1);
+    private readonly SemaphoreSlim _requestLock = new(1);
     private Child? _child;
 
     public int Number => number;
@@ -40,7 +40,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     public async Task StartAsync()
     {
         // The process reports its start like an answer: no other caller may take it for its own.
-        await _asking.WaitAsync();
+        await _requestLock.WaitAsync();
         try
         {
             if (IsRunning)
@@ -52,7 +52,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         }
         finally
         {
-            _asking.Release();
+            _requestLock.Release();
         }
     }
 
@@ -68,7 +68,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         if (IsPaused)
             await ResumeAsync();
         child.IsEndExpected = true;
-        await child.TypeAsync(handsOver ? NodeRunner.Stop : NodeRunner.StopAtOnce);
+        await child.WriteLineAsync(handsOver ? NodeRunner.Stop : NodeRunner.StopAtOnce);
         try
         {
             await child.Process.WaitForExitAsync().WaitAsync(_stopTimeout);
@@ -110,24 +110,24 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     /// <exception cref="CommandException">The process refused the command or ended.</exception>
     public async Task<string> AskAsync(string line)
     {
-        await _asking.WaitAsync();
+        await _requestLock.WaitAsync();
         try
         {
             if (_child is not { HasEnded: false } child)
                 throw new CommandException(ExitCode.Failed, $"store {number} is not running");
-            await child.TypeAsync(line);
+            await child.WriteLineAsync(line);
             return await child.AnswerAsync();
         }
         finally
         {
-            _asking.Release();
+            _requestLock.Release();
         }
     }
 
     public void Dispose()
     {
         _child?.Dispose();
-        _asking.Dispose();
+        _requestLock.Dispose();
     }
 
     private async Task SignalAsync(string signal)
@@ -188,7 +188,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         private readonly Action<string> _messages;
         private readonly Lock _gate = new();
         private readonly Queue<string> _errors = [];
-        private readonly SemaphoreSlim _typing = new(1);
+        private readonly SemaphoreSlim _inputLock = new(1);
         private TaskCompletionSource<string> _answer = NewAnswer();
         private bool _isServing;
 
@@ -211,9 +211,9 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
 
         public bool IsEndExpected { get; set; }
 
-        public async Task TypeAsync(string line)
+        public async Task WriteLineAsync(string line)
         {
-            await _typing.WaitAsync();
+            await _inputLock.WaitAsync();
             try
             {
                 await Process.StandardInput.WriteAsync(line + "\n");
@@ -225,7 +225,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             }
             finally
             {
-                _typing.Release();
+                _inputLock.Release();
             }
         }
 
@@ -253,7 +253,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             }
 
             Process.Dispose();
-            _typing.Dispose();
+            _inputLock.Dispose();
         }
 
         private static TaskCompletionSource<string> NewAnswer() => new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -263,14 +263,14 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             if (line is null)
                 return;
             if (line.StartsWith(NodeRunner.Answer, StringComparison.Ordinal))
-                Settle(a => a.TrySetResult(line[NodeRunner.Answer.Length..]));
+                CompleteAnswer(a => a.TrySetResult(line[NodeRunner.Answer.Length..]));
             else if (line.StartsWith(NodeRunner.Refusal, StringComparison.Ordinal))
-                Settle(a => a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..])));
+                CompleteAnswer(a => a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..])));
             else
                 _messages($"store {_number}: {line}");
         }
 
-        private void Settle(Action<TaskCompletionSource<string>> settle)
+        private void CompleteAnswer(Action<TaskCompletionSource<string>> settle)
         {
             lock (_gate)
             {

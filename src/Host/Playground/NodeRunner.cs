@@ -51,10 +51,10 @@ internal sealed class NodeRunner
     {
         // The parent waits for this answer after it has started the process.
         await _node.StartAsync();
-        Say(Answer + "serving");
-        var obeying = ObeyAsync(commands, cancellation);
-        var ended = await Task.WhenAny(obeying, _node.Ended);
-        End? end = ended == obeying ? await obeying : null;
+        WriteLine(Answer + "serving");
+        var executing = ExecuteCommandsAsync(commands, cancellation);
+        var ended = await Task.WhenAny(executing, _node.Ended);
+        End? end = ended == executing ? await executing : null;
         var stopping = _node.StopAsync(handsOver: end == End.Stop);
         if (end == End.Orphan && await Task.WhenAny(stopping, Task.Delay(_orphanTimeout, CancellationToken.None)) != stopping)
             Environment.Exit(ExitCode.Failed);
@@ -62,7 +62,7 @@ internal sealed class NodeRunner
         await ended;
     }
 
-    private async Task<End> ObeyAsync(TextReader commands, CancellationToken cancellation)
+    private async Task<End> ExecuteCommandsAsync(TextReader commands, CancellationToken cancellation)
     {
         try
         {
@@ -72,7 +72,7 @@ internal sealed class NodeRunner
                     return End.Stop;
                 if (line == StopAtOnce)
                     return End.StopAtOnce;
-                await ObeyAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries));
+                await ExecuteCommandAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries));
             }
 
             return End.Orphan;
@@ -83,11 +83,11 @@ internal sealed class NodeRunner
         }
     }
 
-    private async Task ObeyAsync(string[] words)
+    private async Task ExecuteCommandAsync(string[] words)
     {
         try
         {
-            Say(Answer + (words switch
+            WriteLine(Answer + (words switch
             {
                 [ClientsServed] => await ClientsServedAsync(),
                 [Missing] => await _node.MissingAsync(),
@@ -98,7 +98,7 @@ internal sealed class NodeRunner
         }
         catch (Exception e)
         {
-            Say(Refusal + Failures.Describe(e).Message.ReplaceLineEndings(" "));
+            WriteLine(Refusal + Failures.Describe(e).Message.ReplaceLineEndings(" "));
         }
     }
 
@@ -112,7 +112,7 @@ internal sealed class NodeRunner
         ulong.TryParse(text, System.Globalization.CultureInfo.InvariantCulture, out var number)
             ? number : throw new CommandException(ExitCode.BadUsage, $"\"{text}\" is not an id");
 
-    private void Say(string line)
+    private void WriteLine(string line)
     {
         _output.Line(line);
         _output.Flush();

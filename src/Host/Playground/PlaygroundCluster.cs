@@ -51,7 +51,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             "Enter 'stop N' or 'start N' to stop or start store N. Ctrl-C ends the playground. "
                 + "To try it, run this in a second terminal: ./tkv raw put hello world");
         _output.Flush();
-        await ObeyAsync(commands, cancellation);
+        await ExecuteCommandsAsync(commands, cancellation);
         _output.Message("stopping");
     }
 
@@ -192,12 +192,12 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     }
 
     /// <summary>Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.</summary>
-    private async Task ObeyAsync(TextReader commands, CancellationToken cancellation)
+    private async Task ExecuteCommandsAsync(TextReader commands, CancellationToken cancellation)
     {
         try
         {
             while (await commands.NextLineAsync(cancellation) is { } line)
-                await ObeyAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries));
+                await ExecuteCommandAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries));
             await Task.Delay(Timeout.Infinite, cancellation);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
@@ -206,7 +206,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         }
     }
 
-    private async Task ObeyAsync(string[] words)
+    private async Task ExecuteCommandAsync(string[] words)
     {
         if (words.Length == 0)
             return;

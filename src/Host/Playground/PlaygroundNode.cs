@@ -59,7 +59,7 @@ internal sealed class PlaygroundNode(
         }
 
         _host.Restarting += reason => messages($"store {number} starts again: {reason.Why}");
-        _ = TellEndAsync(_host);
+        _ = ReportEndAsync(_host);
         try
         {
             if (PlaygroundAddress.ManagementOf(number, options) is { Enabled: true } management)
@@ -129,7 +129,7 @@ internal sealed class PlaygroundNode(
             ? throw new CommandException(ExitCode.Failed, refusal)
             : "begun";
 
-    private async Task TellEndAsync(TikvHost host)
+    private async Task ReportEndAsync(TikvHost host)
     {
         try
         {
@@ -154,11 +154,11 @@ internal sealed class PlaygroundNode(
         InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
         ServesClients = options.HasGrpc ? null : false,
         ClientPortOffset = options.PortOffset + number - 1,
-        Config = options.ReadSettings().WithFallback(_differences),
+        Config = options.ReadSettings().WithFallback(_overrides),
     };
 
     // Log only what needs attention, because the user works in this terminal.
-    private static readonly Config _differences = ConfigurationFactory.ParseString("""
+    private static readonly Config _overrides = ConfigurationFactory.ParseString("""
         akka {
           loglevel = WARNING
           cluster {

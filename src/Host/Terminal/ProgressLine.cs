@@ -9,11 +9,11 @@ namespace TiKvActors.Host.Terminal;
 /// </summary>
 public sealed class ProgressLine(TextWriter messages, string what, long? totalBytes, bool terminal)
 {
-    private static readonly TimeSpan _quiet = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan _initialDelay = TimeSpan.FromSeconds(1);
 
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly TimeSpan _interval = terminal ? TimeSpan.FromMilliseconds(200) : TimeSpan.FromSeconds(10);
-    private TimeSpan _next = _quiet;
+    private TimeSpan _next = _initialDelay;
     private int _drawn;
 
     public void Report(long items, long bytes)

@@ -12,7 +12,7 @@ internal static class SystemText
     private const char Replacement = '\uFFFD';
 
     /// <returns>A message about the first argument that is not UTF-8; null if all are.</returns>
-    public static string? Complaint(string[] arguments)
+    public static string? FindEncodingError(string[] arguments)
     {
         if (!Array.Exists(arguments, a => a.Contains(Replacement)))
             return null;
@@ -20,8 +20,8 @@ internal static class SystemText
         var originals = Read("/proc/self/cmdline").TakeLast(arguments.Length).ToList();
         for (var i = 0; i < arguments.Length; i++)
         {
-            if (Complaint("argument", arguments[i], originals.ElementAtOrDefault(i)) is { } complaint)
-                return $"{complaint}; in keys and values write such bytes as \\xNN, or use --hex";
+            if (FindEncodingError("argument", arguments[i], originals.ElementAtOrDefault(i)) is { } error)
+                return $"{error}; in keys and values write such bytes as \\xNN, or use --hex";
         }
 
         return null;
@@ -37,12 +37,12 @@ internal static class SystemText
         var original = value.Contains(Replacement)
             ? Read("/proc/self/environ").Find(e => e.AsSpan().StartsWith(prefix))?[prefix.Length..]
             : null;
-        return Complaint(name, value, original) is { } complaint ? throw new CommandException(ExitCode.BadUsage, complaint) : value;
+        return FindEncodingError(name, value, original) is { } error ? throw new CommandException(ExitCode.BadUsage, error) : value;
     }
 
     /// <param name="original">The original bytes. Null if the system doesn't provide them: then any U+FFFD is refused.</param>
     /// <returns>Null if <paramref name="text"/> is what the user gave.</returns>
-    internal static string? Complaint(string name, string text, byte[]? original) =>
+    internal static string? FindEncodingError(string name, string text, byte[]? original) =>
         !text.Contains(Replacement) || (original is not null && Utf8.IsValid(original)) ? null
         : original is not null ? $"{name} {KeyText.Brief(original)} is not UTF-8"
         : $"{name} \"{text}\" is not UTF-8, or contains the character U+FFFD: write that as \\xEF\\xBF\\xBD";

@@ -6,7 +6,7 @@ namespace TiKvActors.Host.Transfer;
 /// <summary>Adds the time to live to each pair. TiKV's protocol returns it for only one key at a time, so many requests are sent in parallel.</summary>
 public static class Exporter
 {
-    public const int QuestionsInFlight = 256;
+    public const int RequestsInFlight = 256;
 
     /// <summary>The approximate limit of keys and values that wait for an answer.</summary>
     public const int BytesInFlight = 16 * 1024 * 1024;
@@ -16,11 +16,11 @@ public static class Exporter
     public static async IAsyncEnumerable<TransferLine> WithTimesToLiveAsync(
         IAsyncEnumerable<Pair> pairs, Func<byte[], Task<RawTtl?>> ask, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        var asked = new Queue<(Pair Pair, Task<RawTtl?> Ttl)>(QuestionsInFlight);
+        var asked = new Queue<(Pair Pair, Task<RawTtl?> Ttl)>(RequestsInFlight);
         var bytes = 0;
         await foreach (var pair in pairs.WithCancellation(cancellation))
         {
-            while (asked.Count == QuestionsInFlight || bytes >= BytesInFlight)
+            while (asked.Count == RequestsInFlight || bytes >= BytesInFlight)
                 if (await AnswerAsync() is { } line)
                     yield return line;
             asked.Enqueue((pair, ask(pair.Key)));

@@ -206,8 +206,8 @@ public sealed class OverloadTests
         foreach (var node in cluster.Running)
         {
             var state = node.Tikv.Node!;
-            Assert.InRange(state.Requests.Most, 0, MaxRequests);
-            Assert.InRange(state.RoutedRequests.Most, 0, MaxRouted);
+            Assert.InRange(state.Requests.Peak, 0, MaxRequests);
+            Assert.InRange(state.RoutedRequests.Peak, 0, MaxRouted);
             if (state.Services is not { } services)
                 continue;
             // A read is still counted here for a moment after its response has made room for the next request at the gateway.

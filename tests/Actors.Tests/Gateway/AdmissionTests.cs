@@ -13,7 +13,7 @@ public sealed class AdmissionTests
         Assert.False(admission.TryEnter());
         admission.Leave(60);
         Assert.True(admission.TryEnter(60));
-        Assert.Equal(3, admission.Inside);
+        Assert.Equal(3, admission.InFlight);
     }
 
     [Fact]

@@ -245,7 +245,7 @@ public sealed class ClusterFormationRulesTests
         Assert.Empty(Receive("b", ClusterStanding.Up, 3));
         // While the meta group does not answer, the node could not join a cluster after a restart, so it keeps running.
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5))).Round;
-        _formation.RecordUnread(_round, _now);
+        _formation.RecordReadFailed(_round, _now);
         Assert.Equal(ClusterStanding.Outside, Answer(Id("b", 2)).Standing);
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5))).Round;
         Assert.Equal(RestartCause.Downed, CauseOf(Read(3, Id("b", 9))));

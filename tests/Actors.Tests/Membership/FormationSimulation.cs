@@ -346,7 +346,7 @@ internal sealed class FormationSimulation
                 if (known)
                     node.Core.RecordRead(round, record, incarnation, node.View, _now);
                 else
-                    node.Core.RecordUnread(round, _now);
+                    node.Core.RecordReadFailed(round, _now);
             }));
         });
     }

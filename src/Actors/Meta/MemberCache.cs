@@ -12,39 +12,39 @@ namespace TiKvActors.Actors.Meta;
 /// that a node with an old configured list finds the group after a restart. It is only a hint, so the file is replaced as a whole and not synced.
 /// Thread-safe.
 /// </summary>
-internal sealed class MemberBook
+internal sealed class MemberCache
 {
     /// <param name="Members">Not empty.</param>
-    public sealed record Page(MetaMemberBook Book, IReadOnlyList<MetaMember> Members);
+    public sealed record Contents(MetaMemberBook Book, IReadOnlyList<MetaMember> Members);
 
     private readonly Lock _gate = new();
     private readonly string? _file;
     private readonly ILoggingAdapter _log;
-    private volatile Page _current;
+    private volatile Contents _current;
     private Task _written = Task.CompletedTask;
 
     /// <summary>Reads the file.</summary>
     /// <param name="listed">Not empty.</param>
     /// <param name="directory">The data directory; empty if there is none.</param>
-    public MemberBook(IReadOnlyList<MetaMember> listed, string directory, ILoggingAdapter log)
+    public MemberCache(IReadOnlyList<MetaMember> listed, string directory, ILoggingAdapter log)
     {
         _file = directory.Length == 0 ? null : Path.Combine(directory, "members");
         _log = log;
-        _current = new Page(new MetaMemberBook(), listed);
+        _current = new Contents(new MetaMemberBook(), listed);
         if (Read() is { } book)
-            _current = PageOf(book) ?? _current;
+            _current = ContentsOf(book) ?? _current;
     }
 
-    public Page Current => _current;
+    public Contents Current => _current;
 
     /// <returns>Whether this changed the member list.</returns>
-    public bool Learn(MetaMemberBook book)
+    public bool Update(MetaMemberBook book)
     {
         lock (_gate)
         {
-            if (book.Revision <= _current.Book.Revision || PageOf(book) is not { } page)
+            if (book.Revision <= _current.Book.Revision || ContentsOf(book) is not { } contents)
                 return false;
-            _current = page;
+            _current = contents;
             // Write one version after the other, so that the newest remains.
             _written = _written.ContinueWith(_ => Write(book), TaskScheduler.Default);
             return true;
@@ -53,7 +53,7 @@ internal sealed class MemberBook
 
     /// <summary>Records that a member was reached at this address. Applies until a new table changes the member's entry.</summary>
     /// <returns>Whether this changed the member list.</returns>
-    public bool Found(ulong id, string address)
+    public bool RecordAddress(ulong id, string address)
     {
         lock (_gate)
         {
@@ -66,11 +66,11 @@ internal sealed class MemberBook
     }
 
     /// <returns>Null if the table has no current members.</returns>
-    private Page? PageOf(MetaMemberBook book) => book.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
-        ? new Page(book, [.. members.Select(m => IsNews(m) ? m : _current.Members.First(known => known.Id == m.Id))])
+    private Contents? ContentsOf(MetaMemberBook book) => book.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
+        ? new Contents(book, [.. members.Select(m => IsNewEntry(m) ? m : _current.Members.First(known => known.Id == m.Id))])
         : null;
 
-    private bool IsNews(MetaMember member) =>
+    private bool IsNewEntry(MetaMember member) =>
         _current.Book.Table is not { } table || !MemberTable.Present(table).Contains(member);
 
     private MetaMemberBook? Read()
