@@ -11,7 +11,7 @@ internal sealed partial class PdState
     /// <summary>When PD last gave ids for a split of the region, or for the split that created it, or when its merge was rolled back. Not durable.</summary>
     private readonly Dictionary<ulong, TimeSpan> _splitAt = [];
 
-    private MergeChecker Merger(ClusterView view) => new(view, config.Split, _splitAt);
+    private MergeChecker Merger(ClusterView view) => new(view, config.SplitBytes, config.SplitRows, _splitAt);
 
     /// <summary>Returns why the two regions can't become one; null if they can.</summary>
     private static string? WhyApart(Region source, Region target, ClusterView view)

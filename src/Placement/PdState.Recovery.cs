@@ -5,7 +5,6 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions;
 using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -168,7 +167,7 @@ internal sealed partial class PdState
         if (known is [{ Region: { Peers.Count: 1 } begun, Leader: null }] && begun.StartKey.Equals(range.StartKey) && begun.EndKey.Equals(range.EndKey)
             && !lost.Contains(begun.Peers[0].StoreId))
             return begun;
-        if (known.Exists(r => RegionState.IsMajority(r.Region, p => !lost.Contains(p.StoreId))))
+        if (known.Exists(r => r.Region.IsMajority(p => !lost.Contains(p.StoreId))))
             return null;
         var there = leftovers.Where(l => KeyRanges.Overlaps(l.Region.StartKey, l.Region.EndKey, range.StartKey, range.EndKey)).ToList();
         var free = left.Where(s => !there.Exists(l => l.StoreId == s.Id)).ToList();

@@ -3,7 +3,6 @@ using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions;
 using Peer = TiKvActors.Protocol.Metapb.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -183,7 +182,7 @@ internal sealed partial class PdState
     /// </summary>
     private Region? EndedWithout(ulong storeId) => Regions.On(storeId).Peers.All.Select(id => Regions.Find(id)!.Region).FirstOrDefault(r =>
         r.Peers.Any(p => p.StoreId == storeId && p.Role != PeerRole.Learner)
-        && !RegionState.IsMajority(r, p => p.StoreId != storeId && _stores.Find(p.StoreId) is { } s && !StoreTable.IsGone(s)));
+        && !r.IsMajority(p => p.StoreId != storeId && _stores.Find(p.StoreId) is { } s && !StoreTable.IsGone(s)));
 
     private PdDecision CancelRemoval(CancelStoreRemovalRequest request)
     {

@@ -4,7 +4,6 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement;
@@ -26,8 +25,11 @@ internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint 
     /// <summary>The initial settings. An administrator can change them at run time.</summary>
     public SchedulingConfig Scheduling { get; init; } = new();
 
-    /// <summary>When stores split a region. PD merges only regions that would not be split again soon.</summary>
-    public SplitSettings Split { get; init; } = new();
+    /// <summary>The size at which stores split a region.</summary>
+    public long SplitBytes { get; init; } = 96L << 20;
+
+    /// <summary>The number of rows at which stores split a region.</summary>
+    public long SplitRows { get; init; } = 960_000;
 
     /// <summary>The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.</summary>
     public IReadOnlyList<string> Schedulers { get; init; } = [];

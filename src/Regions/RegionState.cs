@@ -41,8 +41,6 @@ internal static class RegionState
     /// <summary>Returns whether this is the tombstone of a region that was merged here. Its rows belong to the target of the merge.</summary>
     public static bool IsMerged(RegionLocalState? state) => state is { State: PeerState.Tombstone, MergeState: not null };
 
-    public static bool IsOlder(RegionEpoch epoch, RegionEpoch than) => epoch.Version < than.Version || epoch.ConfVer < than.ConfVer;
-
     public static MetaPeer? FindPeer(Region region, ulong peerId) => region.Peers.FirstOrDefault(p => p.Id == peerId);
 
     public static Region WithSafePoint(Region region, ulong safePoint)
@@ -53,20 +51,6 @@ internal static class RegionState
     }
 
     private static bool IsJoint(Region region) => region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
-
-    /// <summary>
-    /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority of both its halves.
-    /// </summary>
-    public static bool IsMajority(Region region, Func<MetaPeer, bool> agrees)
-    {
-        return IsMajorityOf(PeerRole.IncomingVoter) && IsMajorityOf(PeerRole.DemotingVoter);
-
-        bool IsMajorityOf(PeerRole half)
-        {
-            var voters = region.Peers.Where(p => p.Role == PeerRole.Voter || p.Role == half).ToList();
-            return voters.Count(agrees) > voters.Count / 2;
-        }
-    }
 
     /// <summary>Returns the Raft configuration that the roles of the region's peers describe.</summary>
     public static ConfState ToConfState(Region region)

@@ -19,7 +19,7 @@ public class DependencyTests
     [InlineData("TiKvActors.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf")]
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
-    [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "TiKvActors.Regions", "Google.Protobuf")]
+    [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Persistence.RocksDb", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf", "Akka", "Akka.Persistence")]
     [InlineData(

@@ -383,7 +383,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private bool AreMajority(IReadOnlyCollection<string> addresses, Region region)
     {
         var ids = _group.Members.Where(m => addresses.Contains(m.Address)).Select(m => m.Id).ToHashSet();
-        return RegionState.IsMajority(region, p => ids.Contains(p.Id));
+        return region.IsMajority(p => ids.Contains(p.Id));
     }
 
     private static ClusterIncarnation? IncarnationOf(MetaRecord? record) =>

@@ -1,7 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
-using TiKvActors.Regions;
 
 namespace TiKvActors.Placement.Checkers;
 
@@ -9,9 +8,11 @@ namespace TiKvActors.Placement.Checkers;
 /// Finds out whether a small region can merge into a neighbour. The region serves no requests for a moment then, so it must be worth it: the merged region
 /// must not be split again soon.
 /// </summary>
-/// <param name="split">When stores split a region.</param>
+/// <param name="splitBytes">The size at which stores split a region.</param>
+/// <param name="splitRows">The number of rows at which they do.</param>
 /// <param name="splitAt">When the regions were split, if that is known.</param>
-internal sealed class MergeChecker(ClusterView view, SplitSettings split, IReadOnlyDictionary<ulong, TimeSpan> splitAt)
+internal sealed class MergeChecker(
+    ClusterView view, long splitBytes, long splitRows, IReadOnlyDictionary<ulong, TimeSpan> splitAt)
 {
     public const string Name = "merge-region";
 
@@ -64,7 +65,7 @@ internal sealed class MergeChecker(ClusterView view, SplitSettings split, IReadO
     private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString seam) =>
         target is null ? "there is no region"
         : view.IsBorder(seam) ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
-        : SizeOf(info) + SizeOf(target) > MaxPart * split.Bytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * split.Rows
+        : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
             ? $"with region {target.Region.Id} it would soon be split again"
         : WhyNotReady(target) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
         : view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full ? full

@@ -2,7 +2,6 @@ using Google.Protobuf;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions;
 using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
 
 namespace TiKvActors.Placement.Recovery;
@@ -35,7 +34,7 @@ internal sealed record RecoveryPlan(
         }
 
         var regions = table.All.Select(r => r.Region).ToList();
-        var byMajority = regions.ToLookup(r => RegionState.IsMajority(r, p => !isLost(p.StoreId)));
+        var byMajority = regions.ToLookup(r => r.IsMajority(p => !isLost(p.StoreId)));
         var leftovers = peers.SelectMany(s => LeftoversOn(s.Key, s.Value, table)).ToList();
         return new RecoveryPlan([.. byMajority[false]], [.. byMajority[true]], [.. GapsBetween(regions)], leftovers);
     }
@@ -47,7 +46,7 @@ internal sealed record RecoveryPlan(
         {
             if (table.Find(region.Id) is not { Region: var newest })
                 yield return new Leftover(storeId, region, IsReplaced(region, ids, table) ? LeftoverKind.Obsolete : LeftoverKind.Abandoned);
-            else if (RegionState.IsOlder(region.RegionEpoch, newest.RegionEpoch) && newest.Peers.All(p => p.StoreId != storeId))
+            else if (region.RegionEpoch.IsOlderThan(newest.RegionEpoch) && newest.Peers.All(p => p.StoreId != storeId))
                 yield return new Leftover(storeId, region, LeftoverKind.Obsolete);
             else if (!region.StartKey.Equals(newest.StartKey) || !region.EndKey.Equals(newest.EndKey))
                 yield return new Leftover(storeId, region, LeftoverKind.Late);

@@ -180,7 +180,7 @@ internal sealed partial class Peer
     {
         // Learners don't help to elect the leader. It removes them.
         if (State != PeerState.Normal || Self.Role == PeerRole.Learner || !epoch.Equals(Region.RegionEpoch) || storeIds.Contains(_config.StoreId)
-            || RegionState.IsMajority(Region, p => !storeIds.Contains(p.StoreId)))
+            || Region.IsMajority(p => !storeIds.Contains(p.StoreId)))
             return;
         Hibernation.Wake(now, wakeLeader: false);
         (_lostStores, _minVersion) = (storeIds, minVersion);

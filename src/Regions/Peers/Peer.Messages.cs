@@ -107,7 +107,7 @@ internal sealed partial class Peer
         message.RegionEpoch is { } epoch && (Region.RegionEpoch is null || epoch.ConfVer > Region.RegionEpoch.ConfVer);
 
     private bool IsFromStalePeer(RaftMessage message) =>
-        IsInitialized && message.RegionEpoch is { } epoch && RegionState.IsOlder(epoch, Region.RegionEpoch)
+        IsInitialized && message.RegionEpoch is { } epoch && epoch.IsOlderThan(Region.RegionEpoch)
         && RegionState.FindPeer(Region, message.FromPeer.Id) is null;
 
     private RaftMessage TombstoneReply(RaftMessage message) => new()

@@ -165,7 +165,7 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         if (!_awaitsResponses || IsAsleep || !IsIdle || !raft.IsQuiet || !peer.Region.Peers.All(p => HasAgreed(p) || raft.IsAbsent(p.Id)))
             return;
         // The removal of a peer may have left a region of which a majority is absent. The leader will step down.
-        if (!RegionState.IsMajority(peer.Region, HasAgreed))
+        if (!peer.Region.IsMajority(HasAgreed))
             return;
         _awaitsResponses = false;
         IsAsleep = true;

@@ -227,7 +227,7 @@ internal sealed class PeerMerge
             return;
         var expected = _prepared.Target.Peers.First(p => p.StoreId == _config.StoreId);
         var found = target?.Region.Peers.FirstOrDefault(p => p.StoreId == _config.StoreId);
-        if (found?.Id == expected.Id && RegionState.IsOlder(_prepared.Target.RegionEpoch, target!.Region.RegionEpoch))
+        if (found?.Id == expected.Id && _prepared.Target.RegionEpoch.IsOlderThan(target!.Region.RegionEpoch))
         {
             Invariant.Check(
                 !_isCommitted,

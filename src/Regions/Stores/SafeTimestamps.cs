@@ -120,7 +120,7 @@ internal sealed class SafeTimestamps(
 
     private void Conclude(ulong regionId, Candidate candidate)
     {
-        if (candidate.State is null || !RegionState.IsMajority(candidate.Region, p => candidate.Followers.Contains(p.StoreId)))
+        if (candidate.State is null || !candidate.Region.IsMajority(p => candidate.Followers.Contains(p.StoreId)))
             return;
         candidate.Progress.Learn(candidate.State);
         _candidates.Remove(regionId);

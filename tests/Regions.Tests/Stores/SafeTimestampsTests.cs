@@ -107,9 +107,9 @@ public sealed class SafeTimestampsTests
         joint.Peers[2].Role = PeerRole.DemotingVoter;
         joint.Peers.Add(new MetaPeer { Id = 14, StoreId = 4, Role = PeerRole.IncomingVoter });
         joint.Peers.Add(new MetaPeer { Id = 15, StoreId = 5, Role = PeerRole.IncomingVoter });
-        Assert.False(RegionState.IsMajority(joint, p => p.StoreId <= 3));
-        Assert.False(RegionState.IsMajority(joint, p => p.StoreId is 1 or 4 or 5));
-        Assert.True(RegionState.IsMajority(joint, p => p.StoreId is 1 or 2 or 4));
+        Assert.False(joint.IsMajority(p => p.StoreId <= 3));
+        Assert.False(joint.IsMajority(p => p.StoreId is 1 or 4 or 5));
+        Assert.True(joint.IsMajority(p => p.StoreId is 1 or 2 or 4));
     }
 
     private IEnumerable<ulong> SafeTs => _region.Peers.Select(p => _peers[p.StoreId].SafeTs);

@@ -60,7 +60,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         var peer = leader.Shell.Peer!;
         Check(
-            peer.LastIndex == RegionState.InitialLogIndex || RegionState.IsMajority(peer.Region, member => LastIndexOf(member) >= peer.LastIndex),
+            peer.LastIndex == RegionState.InitialLogIndex || peer.Region.IsMajority(member => LastIndexOf(member) >= peer.LastIndex),
             () => $"hibernation: {leader.Name} sleeps at {peer.LastIndex}, and the journals of the members end at "
                 + string.Join(", ", peer.Region.Peers.Select(LastIndexOf)));
 

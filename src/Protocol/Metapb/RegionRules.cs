@@ -1,0 +1,24 @@
+namespace TiKvActors.Protocol.Metapb;
+
+public sealed partial class Region
+{
+    /// <summary>
+    /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority of both its halves.
+    /// </summary>
+    public bool IsMajority(Func<Peer, bool> agrees)
+    {
+        return IsMajorityOf(PeerRole.IncomingVoter) && IsMajorityOf(PeerRole.DemotingVoter);
+
+        bool IsMajorityOf(PeerRole half)
+        {
+            var voters = Peers.Where(p => p.Role == PeerRole.Voter || p.Role == half).ToList();
+            return voters.Count(agrees) > voters.Count / 2;
+        }
+    }
+}
+
+public sealed partial class RegionEpoch
+{
+    /// <summary>Returns whether this epoch lacks a change of the range or of the members that the other one has.</summary>
+    public bool IsOlderThan(RegionEpoch other) => Version < other.Version || ConfVer < other.ConfVer;
+}
