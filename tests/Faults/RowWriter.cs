@@ -65,8 +65,8 @@ internal static class RowWriter
         using (var writer = EngineOptions.NewTableWriter())
         {
             writer.Open(file);
-            writer.Put(Keys.Data(FamilyOf(index), KeyOf(0)), "overlaps the other rows"u8);
-            writer.Put(Keys.Data(FamilyOf(index), KeyOf(index)), "ingested"u8);
+            writer.Put(Keys.Data(FamilyOf(index), KeyOf(0)), "overlaps the other rows"u8.ToArray());
+            writer.Put(Keys.Data(FamilyOf(index), KeyOf(index)), "ingested"u8.ToArray());
             writer.Finish();
         }
 
