@@ -8,6 +8,7 @@ using TiKvActors.Actors.Serialization;
 using TiKvActors.Meta;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Placement;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;

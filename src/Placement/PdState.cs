@@ -1,266 +1,351 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Keyspaces;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Recovery;
+using TiKvActors.Placement.Regions;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.SafePoints;
+using TiKvActors.Placement.Schedulers;
+using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Stores;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement;
 
-/// <param name="InitialStores">
-/// The number of stores that have to register before the first region is created. The region gets one voter on each of them.
-/// </param>
-/// <param name="ApiVersion">Null: the cluster's existing API mode, or v2 for a new cluster.</param>
-/// <param name="IdWindow">The number of ids that one journal event reserves.</param>
-/// <param name="Address">The host:port of the node on which this PD runs.</param>
-internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint IdWindow = 1000, string Address = "")
-{
-    /// <summary>The URL of this node's PD port for clients; empty if it has none.</summary>
-    public string ClientUrl { get; init; } = "";
-
-    /// <summary>A store without a heartbeat for this long gets no new peers or leaders.</summary>
-    public TimeSpan StoreDisconnectTime { get; init; } = TimeSpan.FromSeconds(20);
-
-    /// <summary>The initial settings. An administrator can change them at run time.</summary>
-    public SchedulingConfig Scheduling { get; init; } = new();
-
-    /// <summary>The size at which stores split a region.</summary>
-    public long SplitBytes { get; init; } = 96L << 20;
-
-    /// <summary>The number of rows at which stores split a region.</summary>
-    public long SplitRows { get; init; } = 960_000;
-
-    /// <summary>The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.</summary>
-    public IReadOnlyList<string> Schedulers { get; init; } = [];
-
-    /// <summary>Whether regions are split so that the raw keys and the transactional keys of each keyspace have regions of their own.</summary>
-    public bool SplitsKeyspaces { get; init; }
-
-    /// <summary>The garbage collection policy. Null: PD doesn't run garbage collection, and an external tool has to advance the safe point.</summary>
-    public GcPolicy? Gc { get; init; }
-}
-
-/// <param name="Address">The host:port of the store.</param>
-internal sealed record StoreCall(string Address, IMessage Message);
-
-/// <summary>The result of a command: the events to persist, and the answer to send once they are durable.</summary>
-internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
-{
-    /// <summary>The host:port of a store that PD has to ask for a sign of life; null if there is none.</summary>
-    public string? StoreToAsk { get; init; }
-
-    /// <summary>
-    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and PD can process other commands.
-    /// </summary>
-    public Func<TimeSpan, PdDecision>? Rest { get; init; }
-
-    /// <summary>The messages that PD sends to stores once the events are durable.</summary>
-    public IReadOnlyList<StoreCall> Calls { get; init; } = [];
-
-    public static PdDecision Reply(IMessage answer) => new(answer, []);
-
-    public static PdDecision Continue(Func<TimeSpan, PdDecision> rest) => new(null!, []) { Rest = rest };
-}
-
 /// <summary>
-/// PD as a state machine without I/O. <see cref="Process"/> decides; <see cref="Apply(object)"/> changes the durable state, both at run time and on replay.
-/// The rest of the state is lost on a restart: leaders, sizes and statistics from heartbeats, the time of each store's last heartbeat, the used part
-/// of the id window, and whether PD is serving.
+/// PD as a state machine without I/O. <see cref="Process"/> checks a request's header and passes the request to the class that decides.
+/// <see cref="Apply"/> changes the durable state, both at run time and on replay. What <see cref="ToSnapshot"/> leaves out, such as
+/// leaders, sizes and operators, is lost on a restart.
 /// </summary>
-/// <param name="self">The id of this incarnation. Must be new.</param>
-internal sealed partial class PdState(PdConfig config, ByteString self)
+internal sealed class PdState
 {
-    // Not persisted: regions repeat their lock waits every second.
-    private readonly DeadlockDetector _deadlocks = new(TimeSpan.FromSeconds(3));
-    private readonly StoreTable _stores = new(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
-    private ClusterIdentityDecided? _identity;
-    private Region? _firstRegion;
+    /// <summary>What a request needs before its handler runs. Each value includes those before it.</summary>
+    private enum Needs
+    {
+        /// <summary>PD is serving. Enough for the requests by which a caller learns the cluster's id.</summary>
+        Serving,
 
-    /// <summary>Invariant: <c>_nextId &lt;= _windowEnd + 1</c> once the events of the last answer are applied.</summary>
-    private ulong _nextId = 1;
-    private ulong _windowEnd;
+        /// <summary>The header has the id of this cluster.</summary>
+        ClusterId,
 
-    /// <summary>The reason in the error that callers get; null while PD is serving.</summary>
-    private string? _whyNotServing = "PD is starting";
+        /// <summary>The first region exists.</summary>
+        Bootstrap,
+    }
+
+    private readonly Dictionary<Type, Func<object, TimeSpan, long, PdDecision>> _handlers = [];
+    private readonly PdConfig _config;
+    private readonly ClusterInfo _cluster;
+    private readonly Incarnations _incarnations;
+    private readonly IdAllocator _ids;
+    private readonly PdMembers _members;
+    private readonly StoreTable _stores;
+    private readonly KeyspaceTable _keyspaces = new();
+    private readonly SafePointTable _safePoints = new();
+    private readonly PlacementRules _placement = new();
+    private readonly OperatorTable _operators = new();
+    private readonly SchedulerTable _schedulers;
+    private readonly ReplicaCount _replicas;
+    private readonly RuntimeSettings _settings;
+    private readonly OperatorController _controller;
+    private readonly Patrol _patrol;
+    private readonly Coordinator _coordinator;
+    private readonly ReplicationMonitor _replication;
+    private readonly StoreRemoval _removal;
+    private readonly StoreRegistry _registry;
+    private readonly RegionTracker _tracker;
+    private readonly GcPlanner _gc;
+
+    /// <param name="self">The id of this incarnation. Must be new.</param>
+    /// <param name="metaMembers">Returns the current members of the meta group.</param>
+    public PdState(PdConfig config, ByteString self, Func<IReadOnlyList<MetaMember>>? metaMembers = null)
+    {
+        _config = config;
+        _cluster = new ClusterInfo(config.InitialStores, Founding.ModeOf(config), config.ClientUrl);
+        _incarnations = new Incarnations(self, config.Address);
+        _ids = new IdAllocator(config.IdWindow);
+        _members = new PdMembers(metaMembers ?? (() => []), config.Address, config.ClientUrl);
+        On<GetMembersRequest, GetMembersResponse>(Needs.Serving, _members.List);
+        On<GetClusterIdentityRequest, GetClusterIdentityResponse>(Needs.Serving, _cluster.GetIdentity);
+        On<IsBootstrappedRequest, IsBootstrappedResponse>(Needs.ClusterId, _cluster.GetBootstrapped);
+        On<ChooseKeyKindRequest, ChooseKeyKindResponse>(Needs.Bootstrap, _cluster.ChooseKeyKind);
+        On<AllocIDRequest, AllocIDResponse>(Needs.ClusterId, _ids.Allocate);
+
+        _stores = new StoreTable(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
+        _replicas = new ReplicaCount(_cluster, _stores);
+        _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
+        var rules = new PlacementRuleService(_placement, _stores, _replicas);
+        On<GetClusterConfigRequest, GetClusterConfigResponse>(Needs.Bootstrap, _replicas.GetClusterConfig);
+        On<SetReplicasRequest, SetReplicasResponse>(Needs.Bootstrap, (request, call) => _replicas.Set(request.Replicas, call));
+        On<GetSettingsRequest, GetSettingsResponse>(Needs.Bootstrap, _settings.Get);
+        On<ChangeSettingRequest, ChangeSettingResponse>(Needs.Bootstrap, _settings.Change);
+        On<ListPlacementRulesRequest, ListPlacementRulesResponse>(Needs.Bootstrap, rules.List);
+        On<ChangePlacementRuleRequest, ChangePlacementRuleResponse>(Needs.Bootstrap, rules.Change);
+
+        var borders = new RegionBorders(_cluster, _keyspaces, _placement, config.SplitsKeyspaces);
+        var views = new ClusterViews(_stores, Regions, _operators, _settings, _placement, borders);
+        var merges = new MergeChecker(config.SplitBytes, config.SplitRows);
+        _schedulers = new SchedulerTable(config.Schedulers);
+        _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, borders, merges);
+        _patrol = new Patrol(views, _controller, merges, rules);
+        _coordinator = new Coordinator(_stores, Regions, _operators, _schedulers, views, _controller, _patrol);
+        _replication = new ReplicationMonitor(_cluster, _members, _stores, Regions, _replicas, rules, _patrol, _controller);
+        var operators = new OperatorService(Regions, _operators, views, _controller);
+        var schedulers = new SchedulerService(_schedulers, _stores, _operators);
+        On<ListOperatorsRequest, ListOperatorsResponse>(Needs.Bootstrap, operators.List);
+        On<GetOperatorRequest, GetOperatorResponse>(Needs.Bootstrap, operators.Get);
+        On<AddOperatorRequest, AddOperatorResponse>(Needs.Bootstrap, operators.Add);
+        On<CancelOperatorRequest, CancelOperatorResponse>(Needs.Bootstrap, operators.Cancel);
+        On<ScatterRegionRequest, ScatterRegionResponse>(Needs.Bootstrap, operators.Scatter);
+        On<ListSchedulersRequest, ListSchedulersResponse>(Needs.Bootstrap, schedulers.List);
+        On<ChangeSchedulerRequest, ChangeSchedulerResponse>(Needs.Bootstrap, schedulers.Change);
+
+        _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, _controller);
+        _registry = new StoreRegistry(_cluster, _ids, _stores, _removal);
+        On<PutStoreRequest, PutStoreResponse>(Needs.ClusterId, _registry.Put);
+        On<StoreHeartbeatRequest, StoreHeartbeatResponse>(Needs.ClusterId, _registry.Heartbeat);
+        On<GetStoreRequest, GetStoreResponse>(Needs.ClusterId, _registry.Get);
+        On<GetAllStoresRequest, GetAllStoresResponse>(Needs.ClusterId, _registry.GetAll);
+        On<RemoveStoreRequest, RemoveStoreResponse>(Needs.ClusterId, _removal.Remove);
+        On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
+        On<GetStoreStatusRequest, GetStoreStatusResponse>(Needs.ClusterId, new StoreInspector(views, _removal, _replication).GetStatus);
+
+        _tracker = new RegionTracker(Regions, _ids, _controller, merges);
+        var queries = new RegionQueries(Regions);
+        var inspector = new RegionInspector(_stores, Regions, _operators, rules);
+        var explainer = new RegionExplainer(views, inspector, rules, _controller, merges, _schedulers);
+        On<RegionHeartbeatRequest, RegionHeartbeatResponse>(Needs.ClusterId, _tracker.Heartbeat);
+        On<RegionHeartbeatsRequest, RegionHeartbeatsResponse>(Needs.ClusterId, _tracker.ShortHeartbeats);
+        On<AskBatchSplitRequest, AskBatchSplitResponse>(Needs.Bootstrap, _tracker.AskSplit);
+        On<ReportBatchSplitRequest, ReportBatchSplitResponse>(Needs.Bootstrap, _tracker.ReportSplit);
+        On<GetRegionRequest, GetRegionResponse>(Needs.Bootstrap, queries.GetByKey);
+        On<GetPrevRegionRequest, GetRegionResponse>(Needs.Bootstrap, queries.GetPrevious);
+        On<GetRegionByIDRequest, GetRegionResponse>(Needs.Bootstrap, queries.GetById);
+        On<QueryRegionRequest, QueryRegionResponse>(Needs.Bootstrap, queries.Query);
+        On<ScanRegionsRequest, ScanRegionsResponse>(Needs.Bootstrap, queries.Scan);
+        On<BatchScanRegionsRequest, BatchScanRegionsResponse>(Needs.Bootstrap, queries.BatchScan);
+        On<ListRegionsRequest, ListRegionsResponse>(Needs.Bootstrap, inspector.List);
+        On<CheckRegionsRequest, CheckRegionsResponse>(Needs.Bootstrap, inspector.Check);
+        On<ExplainRegionRequest, ExplainRegionResponse>(Needs.Bootstrap, explainer.Explain);
+
+        var keyspaces = new KeyspaceService(_cluster, _keyspaces);
+        On<LoadKeyspaceRequest, LoadKeyspaceResponse>(Needs.Bootstrap, keyspaces.LoadByName);
+        On<LoadKeyspaceByIDRequest, LoadKeyspaceResponse>(Needs.Bootstrap, keyspaces.LoadById);
+        On<GetAllKeyspacesRequest, GetAllKeyspacesResponse>(Needs.Bootstrap, keyspaces.GetAll);
+        On<CreateKeyspaceRequest, CreateKeyspaceResponse>(Needs.Bootstrap, keyspaces.Create);
+        On<UpdateKeyspaceStateRequest, UpdateKeyspaceStateResponse>(Needs.Bootstrap, keyspaces.UpdateState);
+
+        _gc = new GcPlanner(config.Gc, _cluster, _incarnations, _safePoints);
+        var safePoints = new SafePointService(_safePoints, _keyspaces, _incarnations, _gc);
+        On<GetGCStateRequest, GetGCStateResponse>(Needs.Bootstrap, safePoints.GetState);
+        On<GetAllKeyspacesGCStatesRequest, GetAllKeyspacesGCStatesResponse>(Needs.Bootstrap, safePoints.GetAllStates);
+        On<AdvanceTxnSafePointRequest, AdvanceTxnSafePointResponse>(Needs.Bootstrap, safePoints.AdvanceTxn);
+        On<AdvanceGCSafePointRequest, AdvanceGCSafePointResponse>(Needs.Bootstrap, safePoints.AdvanceGc);
+        On<SetGCBarrierRequest, SetGCBarrierResponse>(Needs.Bootstrap, safePoints.SetBarrier);
+        On<DeleteGCBarrierRequest, DeleteGCBarrierResponse>(Needs.Bootstrap, safePoints.DeleteBarrier);
+        On<GetGCSafePointRequest, GetGCSafePointResponse>(Needs.Bootstrap, safePoints.GetGcSafePoint);
+        On<UpdateGCSafePointRequest, UpdateGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateGcSafePoint);
+        On<UpdateServiceGCSafePointRequest, UpdateServiceGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateService);
+
+        var recovery = new UnsafeRecovery(_cluster, _ids, _stores, Regions, _replicas);
+        On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, recovery.Recover);
+        On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, recovery.ReportPeers);
+
+        // Not persisted: regions repeat their lock waits every second.
+        var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
+        On<ReportLockWaitsRequest, ReportLockWaitsResponse>(
+            Needs.ClusterId, (request, call) => call.Response.Cycles.AddRange(deadlocks.Report(request.Ended, request.Waits, call.Now)));
+    }
+
+    public bool IsFounded => _cluster.Identity is not null;
 
     /// <exception cref="InvalidOperationException">The cluster is not founded.</exception>
-    public ClusterIdentityDecided Cluster => _identity ?? throw new InvalidOperationException("the cluster is not founded");
+    public ClusterIdentityDecided Cluster => _cluster.Identity ?? throw new InvalidOperationException("the cluster is not founded");
 
-    public ulong ClusterId => _identity?.ClusterId ?? 0;
+    public ulong ClusterId => _cluster.Id;
 
-    public APIVersion ApiVersion => _identity?.ApiVersion ?? Founding.ModeOf(config);
-
-    public bool IsBootstrapped => _firstRegion is not null;
+    public APIVersion ApiVersion => _cluster.ApiVersion;
 
     public RegionTable Regions { get; } = new();
 
     public IEnumerable<Store> Stores => _stores.All;
 
-    /// <summary>Returns the current members of the meta group.</summary>
-    public Func<IReadOnlyList<MetaMember>> MetaMembers { get; init; } = () => [];
-
-    public bool IsFounded => _identity is not null;
-
     /// <summary>Whether PD is serving: it has started, and its release has not begun.</summary>
-    public bool IsServing => _whyNotServing is null;
+    public bool IsServing => _incarnations.IsServing;
 
-    /// <summary>The newest incarnation whose start is durable.</summary>
-    public IncarnationStarted? Incarnation { get; private set; }
+    public IncarnationStarted? Incarnation => _incarnations.Newest;
 
-    /// <summary>The newest timestamp window. Has no lease if its incarnation was released. Null if no timestamp was ever issued.</summary>
-    public TimestampWindowExtended? TimestampWindow { get; private set; }
+    public TimestampWindowExtended? TimestampWindow => _incarnations.TimestampWindow;
+
+    /// <summary>The transaction safe point. No transaction may start below it.</summary>
+    public ulong TxnSafePoint => _safePoints.Txn;
+
+    // ---- Start and end
 
     /// <summary>Returns the first events of this incarnation. PD serves once they are applied.</summary>
     /// <param name="founding">The events that found the cluster, see <see cref="Founding"/>; empty if it already exists.</param>
     /// <exception cref="InvalidOperationException">The cluster was founded with another API mode.</exception>
-    public IReadOnlyList<IMessage> Start(IReadOnlyList<IMessage> founding)
-    {
-        if (_identity is not null && Founding.WhyOtherMode(_identity, config) is { } why)
-            throw new InvalidOperationException(why);
-        return [.. founding, new IncarnationStarted { Id = self, Address = config.Address }];
-    }
-
-    // Skip the rest of the last window: some of its ids may already be in use.
-    private void Serve() => (_nextId, _whyNotServing, _lastBegun) = (_windowEnd + 1, null, TimestampWindow?.End ?? 0);
+    public IReadOnlyList<IMessage> Start(IReadOnlyList<IMessage> founding) =>
+        _cluster.Identity is { } identity && Founding.WhyOtherMode(identity, _config) is { } why
+            ? throw new InvalidOperationException(why)
+            : [.. founding, _incarnations.Start()];
 
     /// <summary>Makes PD refuse requests with this reason until it serves. Callers retry.</summary>
-    public void Wait(string why) => _whyNotServing = why;
+    public void Wait(string why) => _incarnations.WhyNotServing = why;
 
-    /// <summary>Makes PD refuse all further requests.</summary>
-    /// <returns>The incarnation's last event.</returns>
-    public IMessage Release()
-    {
-        Wait("PD is moving to another node");
-        return new IncarnationReleased { Id = self };
-    }
+    /// <summary>Makes PD refuse all further requests, and returns the incarnation's last event.</summary>
+    public IMessage Release() => _incarnations.Release();
 
-    public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) =>
-        new() { End = end, LeaseMillis = (ulong)Math.Ceiling(lease.TotalMilliseconds), IncarnationId = self };
+    // ---- Requests
 
     /// <param name="now">Monotonic.</param>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
-    /// <returns>
-    /// Null if the message is not a command of PD. Requests for timestamps aren't handled here, but by <see cref="TimestampOracle{TCaller}"/>.
-    /// </returns>
+    /// <returns>Null if the message is not a command of PD. <see cref="TimestampOracle{TCaller}"/> issues the timestamps.</returns>
     public PdDecision? Process(object command, TimeSpan now, long wall)
     {
         if (IsServing)
-            NoteTime(now);
-        switch (command)
+            _coordinator.NoteTime(now);
+        return command switch
         {
-            case GetMembersRequest request:
-                return NotServing() is { } e01 ? PdDecision.Reply(new GetMembersResponse { Header = e01 }) : Members(request);
-            case ReportLockWaitsRequest request:
-                return PdDecision.Reply(Refusal(request.Header) is { } e03
-                    ? new ReportLockWaitsResponse { Header = e03 }
-                    : new ReportLockWaitsResponse { Header = Ok(), Cycles = { _deadlocks.Report(request.Ended, request.Waits, now) } });
-            case GetClusterIdentityRequest:
-                return PdDecision.Reply(NotServing() is { } e02 ? new GetClusterIdentityResponse { Header = e02 } : Identity());
-            case BeginGc:
-                return Begin(now, wall);
-            case GcEnded ended:
-                return End(ended);
-            case AllocIDRequest request:
-                return Refusal(request.Header) is { } e1 ? PdDecision.Reply(new AllocIDResponse { Header = e1 }) : Alloc(request);
-            case PutStoreRequest request:
-                return Refusal(request.Header) is { } e2 ? PdDecision.Reply(new PutStoreResponse { Header = e2 }) : Put(request, now);
-            case IsBootstrappedRequest request:
-                return PdDecision.Reply(Refusal(request.Header) is { } e3 ? new IsBootstrappedResponse { Header = e3 } : Bootstrapped());
-            case StoreHeartbeatRequest request:
-                return Refusal(request.Header) is { } e4
-                    ? PdDecision.Reply(new StoreHeartbeatResponse { Header = e4 })
-                    : Heartbeat(request, now);
-            case RegionHeartbeatRequest request:
-                return Refusal(request.Header) is { } e5
-                    ? PdDecision.Reply(new RegionHeartbeatResponse { Header = e5 })
-                    : Heartbeat(request, now);
-            case GetStoreRequest request:
-                return PdDecision.Reply(Refusal(request.Header) is { } e6 ? new GetStoreResponse { Header = e6 } : Get(request));
-            case GetAllStoresRequest request:
-                return PdDecision.Reply(Refusal(request.Header) is { } e7 ? new GetAllStoresResponse { Header = e7 } : GetAll(request));
-            case GetRegionRequest request:
-                return PdDecision.Reply(WhenBootstrapped(request.Header) is { } e8
-                    ? new GetRegionResponse { Header = e8 }
-                    : Found(Regions.FindByKey(request.RegionKey)));
-            case GetPrevRegionRequest request:
-                return PdDecision.Reply(WhenBootstrapped(request.Header) is { } e9
-                    ? new GetRegionResponse { Header = e9 }
-                    : Found(Regions.FindPrevious(request.RegionKey)));
-            case GetRegionByIDRequest request:
-                return PdDecision.Reply(WhenBootstrapped(request.Header) is { } e10
-                    ? new GetRegionResponse { Header = e10 }
-                    : Found(Regions.Find(request.RegionId)));
-            case ScanRegionsRequest request:
-                return PdDecision.Reply(
-                    WhenBootstrapped(request.Header) is { } e11 ? new ScanRegionsResponse { Header = e11 } : Scan(request));
-            case AskBatchSplitRequest request:
-                return WhenBootstrapped(request.Header) is { } e12
-                    ? PdDecision.Reply(new AskBatchSplitResponse { Header = e12 })
-                    : AskSplit(request, now);
-            case ReportBatchSplitRequest request:
-                return WhenBootstrapped(request.Header) is { } e13
-                    ? PdDecision.Reply(new ReportBatchSplitResponse { Header = e13 })
-                    : ReportSplit(request);
-            case RegionHeartbeatsRequest request:
-                return Refusal(request.Header) is { } e17
-                    ? PdDecision.Reply(new RegionHeartbeatsResponse { Header = e17 })
-                    : Heartbeat(request, now);
-            case GetStoreStatusRequest request:
-                return PdDecision.Reply(
-                    Refusal(request.Header) is { } e14 ? new GetStoreStatusResponse { Header = e14 } : StatusOf(request, now));
-            case RemoveStoreRequest request:
-                return Refusal(request.Header) is { } e15
-                    ? PdDecision.Reply(new RemoveStoreResponse { Header = e15 })
-                    : Remove(request, now);
-            case CancelStoreRemovalRequest request:
-                return Refusal(request.Header) is { } e16
-                    ? PdDecision.Reply(new CancelStoreRemovalResponse { Header = e16 })
-                    : CancelRemoval(request);
-            default:
-                return ProcessSafePoints(command, wall) ?? ProcessKeyspaces(command, wall) ?? ProcessInquiries(command, now)
-                    ?? ProcessRecovery(command, now)
-                    ?? ProcessScheduling(command, now, wall);
-        }
+            BeginGc => _gc.BeginRun(_stores.TimeSinceBegin(now), wall),
+            GcEnded ended => _gc.EndRun(ended),
+            _ => _handlers.GetValueOrDefault(command.GetType())?.Invoke(command, now, wall),
+        };
     }
+
+    /// <summary>Registers the handler of a request. It runs only if the request's header passes the check.</summary>
+    private void On<TRequest, TResponse>(Needs needs, Action<TRequest, PdCall<TResponse>> handle)
+        where TRequest : IPdRequest
+        where TResponse : IPdResponse, new() => _handlers.Add(typeof(TRequest), (command, now, wall) =>
+        {
+            var request = (TRequest)command;
+            var call = new PdCall<TResponse>(CheckHeader(request.Header, needs) ?? _cluster.OkHeader(), now, wall);
+            if (!call.HasFailed)
+                handle(request, call);
+            return call.ToDecision();
+        });
+
+    /// <returns>The header of the refusal; null if the request has what it needs. Clients retry after <c>NotBootstrapped</c>.</returns>
+    private ResponseHeader? CheckHeader(RequestHeader? header, Needs needs)
+    {
+        if (_incarnations.WhyNotServing is { } why)
+            return _cluster.ErrorHeader(ErrorType.NotBootstrapped, why);
+        var claimed = header?.ClusterId ?? 0;
+        if (needs >= Needs.ClusterId && claimed != ClusterId)
+            return _cluster.ErrorHeader(ErrorType.Unknown, $"mismatch cluster id, need {ClusterId} but got {claimed}");
+        if (needs >= Needs.Bootstrap && !_cluster.IsBootstrapped)
+        {
+            return _cluster.ErrorHeader(
+                ErrorType.NotBootstrapped,
+                $"{_stores.Count} of {_cluster.InitialStores} initial stores have registered: the cluster waits for the other stores");
+        }
+
+        return null;
+    }
+
+    /// <inheritdoc cref="RegionTracker.ObserveLeaders"/>
+    public void ObserveLeaders() => _tracker.ObserveLeaders();
+
+    /// <inheritdoc cref="StoreRegistry.StoreAnswered"/>
+    public void StoreAnswered(ulong storeId, string address, TimeSpan now) => _registry.StoreAnswered(storeId, address, now);
+
+    // ---- Timestamps
+
+    /// <returns>The error response; null if the request is valid and <see cref="TimestampOracle{TCaller}"/> has to answer it.</returns>
+    public TsoResponse? Refuse(TsoRequest request)
+    {
+        var error = CheckHeader(request.Header, Needs.ClusterId);
+        if (error is null && request.Count is 0 or > (uint)TimestampLayout.LogicalCount)
+        {
+            error = _cluster.ErrorHeader(
+                ErrorType.InvalidValue, $"cannot issue {request.Count} timestamps at once: ask for 1 to {TimestampLayout.LogicalCount}");
+        }
+
+        return error is null ? null : new TsoResponse { Header = error };
+    }
+
+    /// <summary>Returns an error after which clients retry.</summary>
+    public TsoResponse NoTimestamp(string why) => new() { Header = _cluster.ErrorHeader(ErrorType.NotBootstrapped, why) };
+
+    public TsoResponse Timestamps(uint count, long highest) => new()
+    {
+        Header = _cluster.OkHeader(),
+        Count = count,
+        Timestamp = new Timestamp { Physical = TimestampLayout.Physical(highest), Logical = TimestampLayout.Logical(highest) },
+    };
+
+    public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) => _incarnations.ExtendTimestamps(end, lease);
+
+    /// <inheritdoc cref="GcPlanner.NoteTimestamps"/>
+    public void NoteTimestamps(TsoRequest request, long wall) => _gc.NoteTimestamps(request, wall);
+
+    // ---- Scheduling
+
+    /// <summary>Checks some regions, and runs the schedulers that are due.</summary>
+    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <returns>The events to persist before the steps from <see cref="TakePushes"/> are sent.</returns>
+    public IReadOnlyList<IMessage> Schedule(TimeSpan now, long wall, Random random)
+    {
+        if (!IsServing || !_cluster.IsBootstrapped)
+            return [];
+        _removal.Watch(now);
+        return _coordinator.Run(now, wall, random);
+    }
+
+    /// <inheritdoc cref="OperatorController.TakePushes"/>
+    public IReadOnlyList<PdPush> TakePushes() => _controller.TakePushes();
+
+    /// <inheritdoc cref="OperatorTable.TakeEnded"/>
+    public IReadOnlyList<RegionOperator> TakeEndedOperators() => _operators.TakeEnded();
+
+    public Replication ReplicationAt(TimeSpan now) => _replication.StatusAt(now);
+
+    // ---- Events and snapshots
 
     public void Apply(object @event)
     {
         switch (@event)
         {
             case ClusterIdentityDecided identity:
-                _identity = identity;
+                _cluster.Identity = identity;
                 break;
-            case IdWindowExtended ids:
-                _windowEnd = ids.End;
+            case ClusterBootstrapped bootstrapped:
+                _cluster.FirstRegion = bootstrapped.FirstRegion;
+                Regions.Put(bootstrapped.FirstRegion);
+                _settings.Refresh();
+                break;
+            case KeyKindChosen chosen:
+                _cluster.KeyKind = chosen.KeyKind;
+                break;
+            case IncarnationStarted started:
+                _incarnations.Newest = started;
+                if (_incarnations.IsSelf(started))
+                    BeginServing();
+                break;
+            case TimestampWindowExtended extended:
+                _incarnations.TimestampWindow = extended;
+                break;
+            case IncarnationReleased released:
+                _incarnations.Apply(released);
+                break;
+            case IdWindowExtended extended:
+                _ids.WindowEnd = extended.End;
+                break;
+            case MemberUrlsChanged changed:
+                _members.Put(changed.Member);
                 break;
             case StoreTableChanged changed:
                 _stores.Put(changed.Store);
-                RestartPatrol();
-                break;
-            case ClusterBootstrapped bootstrapped:
-                _firstRegion = bootstrapped.FirstRegion;
-                Regions.Put(bootstrapped.FirstRegion);
-                UseSettings();
                 break;
             case RegionTableChanged changed:
-                foreach (var id in changed.RemovedRegionIds)
-                    Regions.Remove(id);
-                Regions.Put(changed.Regions);
-                break;
-            case IncarnationStarted started:
-                Incarnation = started;
-                if (started.Id == self)
-                    Serve();
-                break;
-            case TimestampWindowExtended extended:
-                TimestampWindow = extended;
-                break;
-            case IncarnationReleased released:
-                // Clear only the released incarnation's own lease. An incarnation that is released soon after its start has not waited for its
-                // predecessor's lease, which may still be valid.
-                if (TimestampWindow is { } window && window.IncarnationId == released.Id)
-                    TimestampWindow = new TimestampWindowExtended { End = window.End, IncarnationId = window.IncarnationId };
+                _tracker.Apply(changed);
                 break;
             case SafePointsChanged changed:
                 _safePoints.Apply(changed);
@@ -268,204 +353,77 @@ internal sealed partial class PdState(PdConfig config, ByteString self)
             case KeyspaceChanged changed:
                 _keyspaces.Put(changed.Keyspace);
                 break;
-            case MemberUrlsChanged changed:
-                Put(changed.Member);
-                break;
-            case KeyKindChosen chosen:
-                _keyKind = chosen.KeyKind;
-                break;
             case ReplicasChanged changed:
-                _replicas = changed.Replicas;
-                UseSettings();
+                _replicas.Explicit = changed.Replicas;
+                _settings.Refresh();
                 break;
             case SettingChanged changed:
-                Apply(changed);
+                _settings.Apply(changed);
                 break;
             case SchedulerChanged changed:
                 _schedulers.Apply(changed);
                 break;
             case PlacementRuleChanged changed:
                 _placement.Apply(changed);
-                RestartPatrol();
                 break;
             default:
                 throw new InvalidOperationException(
                     $"unknown placement event {@event.GetType().Name}: was the journal written by a newer version?");
         }
+
+        // These events can change where replicas belong.
+        if (@event is ClusterBootstrapped or StoreTableChanged or ReplicasChanged or SettingChanged or PlacementRuleChanged)
+            _patrol.Restart();
+    }
+
+    private void BeginServing()
+    {
+        _ids.SkipWindow();
+        _gc.Start();
+        _incarnations.WhyNotServing = null;
     }
 
     public PlacementSnapshot ToSnapshot() => new()
     {
-        Identity = _identity,
-        IdWindowEnd = _windowEnd,
+        Identity = _cluster.Identity,
+        FirstRegion = _cluster.FirstRegion,
+        KeyKind = _cluster.KeyKind,
+        Incarnation = _incarnations.Newest,
+        TimestampWindow = _incarnations.TimestampWindow,
+        IdWindowEnd = _ids.WindowEnd,
+        MemberUrls = { _members.ReportedUrls },
         Stores = { _stores.All },
-        FirstRegion = _firstRegion,
         Regions = { Regions.All.Select(r => r.Region) },
-        Incarnation = Incarnation,
-        TimestampWindow = TimestampWindow,
         SafePoints = _safePoints.ToSnapshot(),
         Keyspaces = { _keyspaces.All },
-        KeyKind = _keyKind,
-        MemberUrls = { _memberUrls.Values },
-        Replicas = _replicas,
-        Settings = { _settings.Select(s => new SettingChanged { StoreId = s.Key.StoreId, Name = s.Key.Name, Value = s.Value }) },
+        Replicas = _replicas.Explicit,
+        Settings = { _settings.Changes },
         Schedulers = { _schedulers.Changes },
         PlacementRules = { _placement.All },
     };
 
     public void Restore(PlacementSnapshot snapshot)
     {
-        _identity = snapshot.Identity;
-        _windowEnd = snapshot.IdWindowEnd;
-        _firstRegion = snapshot.FirstRegion;
+        (_cluster.Identity, _cluster.FirstRegion, _cluster.KeyKind) = (snapshot.Identity, snapshot.FirstRegion, snapshot.KeyKind);
+        (_incarnations.Newest, _incarnations.TimestampWindow) = (snapshot.Incarnation, snapshot.TimestampWindow);
+        _ids.WindowEnd = snapshot.IdWindowEnd;
+        foreach (var member in snapshot.MemberUrls)
+            _members.Put(member);
         foreach (var store in snapshot.Stores)
             _stores.Put(store);
         Regions.Put(snapshot.Regions);
-        (Incarnation, TimestampWindow) = (snapshot.Incarnation, snapshot.TimestampWindow);
         if (snapshot.SafePoints is { } safePoints)
             _safePoints.Apply(safePoints);
         foreach (var keyspace in snapshot.Keyspaces)
             _keyspaces.Put(keyspace);
-        (_keyKind, _replicas) = (snapshot.KeyKind, snapshot.Replicas);
-        foreach (var member in snapshot.MemberUrls)
-            Put(member);
+        _replicas.Explicit = snapshot.Replicas;
         foreach (var setting in snapshot.Settings)
-            Apply(setting);
+            _settings.Apply(setting);
         foreach (var scheduler in snapshot.Schedulers)
             _schedulers.Apply(scheduler);
         foreach (var rule in snapshot.PlacementRules)
             _placement.Apply(new PlacementRuleChanged { Rule = rule });
-        UseSettings();
-    }
-
-    private PdDecision Alloc(AllocIDRequest request)
-    {
-        var count = Math.Max(request.Count, 1);
-        var events = new List<IMessage>();
-        var first = TakeIds(count, events);
-        // As in TiKV's PD, the answer contains the highest id of the batch.
-        return new PdDecision(new AllocIDResponse { Header = Ok(), Id = first + count - 1, Count = count }, events);
-    }
-
-    private ulong TakeIds(uint count, List<IMessage> events)
-    {
-        var first = _nextId;
-        _nextId += count;
-        var last = first + count - 1;
-        if (last > _windowEnd && !events.OfType<IdWindowExtended>().Any(e => e.End >= last))
-            events.Add(new IdWindowExtended { End = last + config.IdWindow });
-        return first;
-    }
-
-    private Region FirstRegionOn(List<Store> registered, List<IMessage> events)
-    {
-        var stores = registered.OrderBy(s => s.Id).Take(config.InitialStores).ToList();
-        var regionId = TakeIds(1 + (uint)stores.Count, events);
-        var region = new Region { Id = regionId, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
-        region.Peers.AddRange(stores.Select((store, i) => new Peer { Id = regionId + 1 + (ulong)i, StoreId = store.Id }));
-        return region;
-    }
-
-    private IsBootstrappedResponse Bootstrapped() =>
-        new() { Header = Ok(), Bootstrapped = IsBootstrapped, FirstRegion = _firstRegion };
-
-    private PdDecision Heartbeat(RegionHeartbeatRequest request, TimeSpan now)
-    {
-        if (request.Region is null || request.Leader is null || !request.Region.Peers.Any(p => p.Id == request.Leader.Id))
-            return PdDecision.Reply(new RegionHeartbeatResponse
-            {
-                Header = Fail(ErrorType.InvalidValue, "a region heartbeat needs a region and its leader among the region's peers")
-            });
-
-        var answer = AnswerTo(request.Region, request.Leader);
-        var (stale, changed, replaced) = Regions.Judge(request.Region);
-        if (stale)
-            return PdDecision.Reply(answer);
-        _pendingReports[request.Region.Id] = request;
-        var events = new List<IMessage>();
-        if (changed || replaced.Count > 0)
-            events.Add(new RegionTableChanged { Regions = { request.Region }, RemovedRegionIds = { replaced } });
-        var known = Regions.Find(request.Region.Id) ?? new RegionInfo(request.Region, request.Leader, request.Term);
-        Plan(known with { Region = request.Region, Leader = request.Leader, Pending = request.PendingPeers }, answer, events, now);
-        if (events.Count == 0)
-            ObserveLeaders();
-        return new PdDecision(answer, events);
-    }
-
-    // Heartbeats whose region change isn't durable yet. Their leaders and sizes are taken over once it is.
-    private readonly Dictionary<ulong, RegionHeartbeatRequest> _pendingReports = [];
-
-    /// <summary>Takes over the leaders and sizes from pending heartbeats. Called after the events of an answer are applied.</summary>
-    public void ObserveLeaders()
-    {
-        foreach (var report in _pendingReports.Values)
-        {
-            if (Regions.Find(report.Region.Id) is { } known)
-                Regions.Report(report.Region.Id, report.Leader, report.Term, StatisticsOf(report, known), report.PendingPeers);
-        }
-
-        _pendingReports.Clear();
-    }
-
-    /// <summary>Returns the region's new size and load. Values that the leader has not measured stay as they are known.</summary>
-    /// <returns>Null if the leader has measured nothing yet.</returns>
-    private static RegionStatistics? StatisticsOf(RegionHeartbeatRequest report, RegionInfo known)
-    {
-        if (report is { ApproximateSize: 0, Interval: null })
-            return null;
-        var statistics = new RegionStatistics(known.Statistics)
-        {
-            ApproximateSize = report.ApproximateSize,
-            ApproximateKeys = report.ApproximateKeys,
-        };
-        if (report.Interval is not { } time)
-            return statistics;
-        (statistics.WrittenBytes, statistics.WrittenKeys) = (report.BytesWritten, report.KeysWritten);
-        (statistics.ReadBytes, statistics.ReadKeys) = (report.BytesRead, report.KeysRead);
-        statistics.Millis = 1000 * (time.EndTimestamp - time.StartTimestamp);
-        return statistics;
-    }
-
-    private PdDecision AskSplit(AskBatchSplitRequest request, TimeSpan now)
-    {
-        var region = request.Region;
-        if (region is null || Regions.Find(region.Id) is null)
-            return PdDecision.Reply(
-                new AskBatchSplitResponse { Header = Fail(ErrorType.RegionNotFound, $"region {region?.Id ?? 0} not found") });
-        var events = new List<IMessage>();
-        var answer = new AskBatchSplitResponse { Header = Ok() };
-        _splitAt[region.Id] = now;
-        for (var i = 0u; i < Math.Max(request.SplitCount, 1); i++)
-        {
-            var first = TakeIds(1 + (uint)region.Peers.Count, events);
-            answer.Ids.Add(new SplitID
-            {
-                NewRegionId = first,
-                NewPeerIds = { Enumerable.Range(1, region.Peers.Count).Select(n => first + (ulong)n) }
-            });
-            _splitAt[first] = now;
-        }
-
-        return new PdDecision(answer, events);
-    }
-
-    /// <summary>Records the regions of a split before their leaders send heartbeats of their own.</summary>
-    private PdDecision ReportSplit(ReportBatchSplitRequest request)
-    {
-        var change = new RegionTableChanged();
-        foreach (var region in request.Regions)
-        {
-            var (stale, changed, replaced) = Regions.Judge(region);
-            if (stale || !changed)
-                continue;
-            change.Regions.Add(region);
-            // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real leaders report.
-            if (Regions.Find(region.Id) is null && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader)
-                _pendingReports.TryAdd(region.Id, new RegionHeartbeatRequest { Region = region, Leader = leader });
-            // Another region of the same split may still have its old, wider range here. Its own report follows in this loop.
-            change.RemovedRegionIds.AddRange(replaced.Where(id => request.Regions.All(r => r.Id != id)));
-        }
-
-        return new PdDecision(new ReportBatchSplitResponse { Header = Ok() }, change.Regions.Count == 0 ? [] : [change]);
+        _settings.Refresh();
+        _patrol.Restart();
     }
 }

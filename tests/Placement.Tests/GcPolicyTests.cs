@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
@@ -109,10 +110,10 @@ public sealed class GcPolicyTests
     [Fact]
     public void GC_state_shows_the_problem_of_the_last_run()
     {
-        _pd.Process(new PdState.GcEnded("region 7 has no leader"), Now, _wall);
+        _pd.Process(new GcEnded("region 7 has no leader"), Now, _wall);
         var state = Ask<GetGCStateResponse>(new GetGCStateRequest());
         Assert.Equal(("region 7 has no leader", 600_000ul, 300_000ul), (state.Problem, state.LifeTimeMillis, state.RunIntervalMillis));
-        _pd.Process(new PdState.GcEnded(""), Now, _wall);
+        _pd.Process(new GcEnded(""), Now, _wall);
         Assert.Empty(Ask<GetGCStateResponse>(new GetGCStateRequest()).Problem);
     }
 
@@ -137,7 +138,7 @@ public sealed class GcPolicyTests
 
     private ulong Begin()
     {
-        var decision = _pd.Process(PdState.BeginGc.Instance, Now, _wall)!.Value;
+        var decision = _pd.Process(BeginGc.Instance, Now, _wall)!.Value;
         Persist(decision.Events);
         return Assert.IsType<AdvanceTxnSafePointResponse>(decision.Answer).NewTxnSafePoint;
     }

@@ -78,7 +78,7 @@ public sealed class PdMembersTests
     private PdState Start(string address, string url, IReadOnlyList<IMessage> founding, Action<PdState>? recover = null)
     {
         var config = new PdConfig(1, APIVersion.V2, Address: address) { ClientUrl = url };
-        _pd = new PdState(config, ByteString.CopyFromUtf8(address)) { MetaMembers = () => _group };
+        _pd = new PdState(config, ByteString.CopyFromUtf8(address), () => _group);
         recover?.Invoke(_pd);
         Persist(_pd.Start(founding));
         return _pd;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Tests;
@@ -6,7 +7,7 @@ namespace TiKvActors.Placement.Tests;
 public sealed class SafePointsTests
 {
     private const long Noon = 1_700_000_000_000;
-    private SafePoints _points = new();
+    private SafePointTable _points = new();
 
     private SafePointDecision Take(SafePointDecision decision)
     {
@@ -40,7 +41,7 @@ public sealed class SafePointsTests
     public void Barrier_expires_after_its_TTL()
     {
         var barrier = Take(_points.SetBarrier("b", 5, 10, Noon)).Event!.Barriers[0];
-        Assert.Equal([10L, 9, 0], new[] { Noon, Noon + 1, Noon + 10_000 }.Select(wall => SafePoints.TtlSeconds(barrier, wall)));
+        Assert.Equal([10L, 9, 0], new[] { Noon, Noon + 1, Noon + 10_000 }.Select(wall => SafePointTable.TtlSeconds(barrier, wall)));
         Assert.Single(_points.Barriers(Noon + 10_000));
         Assert.Empty(_points.Barriers(Noon + 10_001));
         // Setting the barrier again before it expires restarts its TTL.
@@ -49,7 +50,7 @@ public sealed class SafePointsTests
         foreach (var forEver in new[] { long.MaxValue, long.MaxValue / 1_000_000_000 })
         {
             var eternal = Take(_points.SetBarrier("b", 5, forEver, Noon)).Event!.Barriers[0];
-            Assert.Equal(long.MaxValue, SafePoints.TtlSeconds(eternal, long.MaxValue));
+            Assert.Equal(long.MaxValue, SafePointTable.TtlSeconds(eternal, long.MaxValue));
             Assert.Single(_points.Barriers(long.MaxValue));
         }
     }
@@ -87,8 +88,8 @@ public sealed class SafePointsTests
         Refused(_points.SetBarrier("b", 10, 0, Noon), "0 s");
         Refused(_points.SetBarrier("b", 10, -1, Noon), "-1 s");
         Refused(_points.SetBarrier("", 10, 1, Noon), "id");
-        Refused(_points.SetBarrier(SafePoints.GcWorker, 10, 1, Noon), SafePoints.GcWorker);
-        Refused(_points.RemoveBarrier(SafePoints.GcWorker), SafePoints.GcWorker);
+        Refused(_points.SetBarrier(SafePointTable.GcWorker, 10, 1, Noon), SafePointTable.GcWorker);
+        Refused(_points.RemoveBarrier(SafePointTable.GcWorker), SafePointTable.GcWorker);
         Refused(_points.SetBarrier(new string('b', 257), 10, 1, Noon), "257", "256");
         Take(_points.SetBarrier("b", 10, 1, Noon));
 
@@ -138,7 +139,7 @@ public sealed class SafePointsTests
             var promised = new Dictionary<string, (ulong Ts, long Until)>();
             var (wall, latest) = (Noon, Noon);
             var (txn, gc) = (0ul, 0ul);
-            _points = new SafePoints();
+            _points = new SafePointTable();
             for (var step = 0; step < 80; step++)
             {
                 // The clock of PD's node. It is sometimes set back or forward.
@@ -167,7 +168,7 @@ public sealed class SafePointsTests
                         Tried(_points.AdvanceBoth(target, wall));
                         break;
                     default:
-                        var copy = new SafePoints();
+                        var copy = new SafePointTable();
                         copy.Apply(SafePointsChanged.Parser.ParseFrom(_points.ToSnapshot().ToByteArray()));
                         Assert.Equal(_points.ToSnapshot(), copy.ToSnapshot());
                         _points = copy;

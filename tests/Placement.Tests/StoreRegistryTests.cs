@@ -418,10 +418,8 @@ public sealed class StoreRegistryTests
     private RegionHeartbeatsResponse Heartbeats(params IEnumerable<RegionHeartbeat> heartbeats) =>
         Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeats } });
 
-    private PdState New() => new(Config, ByteString.CopyFrom(_incarnations++))
-    {
-        MetaMembers = () => [.. _members.Select(m => new MetaMember { Id = m.Value, Address = m.Key })],
-    };
+    private PdState New() => new(
+        Config, ByteString.CopyFrom(_incarnations++), () => [.. _members.Select(m => new MetaMember { Id = m.Value, Address = m.Key })]);
 
     private void Persist(IEnumerable<IMessage> events)
     {

@@ -3,6 +3,7 @@ using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Placement;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -63,7 +64,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         {
             case Poll when !_isRunning:
                 _isRunning = true;
-                Context.Parent.Tell(PdState.BeginGc.Instance);
+                Context.Parent.Tell(BeginGc.Instance);
                 break;
             case Poll:
                 break;
@@ -102,7 +103,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     private void End(string problem)
     {
         _isRunning = false;
-        Context.Parent.Tell(new PdState.GcEnded(problem));
+        Context.Parent.Tell(new GcEnded(problem));
     }
 
     private async Task<int> ResolveAsync(ulong safePoint, IActorRef pd, ActorSystem system)

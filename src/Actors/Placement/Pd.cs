@@ -8,6 +8,7 @@ using Google.Protobuf;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Meta;
 using TiKvActors.Placement;
+using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
@@ -108,7 +109,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     public Pd(PdSettings settings, PdRandom random)
     {
         (_settings, _random, _clock) = (settings, random, _group.Clock);
-        _state = new PdState(settings.Config, random.IncarnationId()) { MetaMembers = () => _group.Members };
+        _state = new PdState(settings.Config, random.IncarnationId(), () => _group.Members);
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _endedOperators = _meter.CreateCounter<long>("tikv.pd.operators", unit: null, "PD's changes of regions that have ended");
         JournalPluginId = "akka.persistence.journal.replicated";

@@ -1,6 +1,8 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Checkers;
 
@@ -10,21 +12,45 @@ namespace TiKvActors.Placement.Checkers;
 /// </summary>
 /// <param name="splitBytes">The size at which stores split a region.</param>
 /// <param name="splitRows">The number of rows at which they do.</param>
-/// <param name="splitAt">When the regions were split, if that is known.</param>
-internal sealed class MergeChecker(
-    ClusterView view, long splitBytes, long splitRows, IReadOnlyDictionary<ulong, TimeSpan> splitAt)
+internal sealed class MergeChecker(long splitBytes, long splitRows)
 {
     public const string Name = "merge-region";
 
     /// <summary>The merged region has at most this part of the size at which it would be split.</summary>
     private const double MaxPart = 0.75;
 
-    public Proposal Check(RegionInfo info)
+    /// <summary>When each region was last split, was created by a split, or had its merge rolled back. Not durable.</summary>
+    private readonly Dictionary<ulong, TimeSpan> _postponedAt = [];
+
+    /// <summary>Keeps the region from merging for split-merge-interval.</summary>
+    public void Postpone(ulong regionId, TimeSpan now) => _postponedAt[regionId] = now;
+
+    public void ForgetExpired(ClusterView view)
     {
-        if (WhyNot(info) is { Length: > 0 } why)
+        foreach (var (id, at) in _postponedAt)
+        {
+            if (view.Now - at >= view.Config.SplitMergeInterval)
+                _postponedAt.Remove(id);
+        }
+    }
+
+    /// <summary>Returns why the two regions can't become one, whatever their sizes; null if they can.</summary>
+    public static string? WhyIncompatible(Region source, Region target, ClusterView view)
+    {
+        var (left, right) = KeyRanges.Compare(source.StartKey, target.StartKey) < 0 ? (source, target) : (target, source);
+        if (left.EndKey.IsEmpty || !left.EndKey.Equals(right.StartKey))
+            return "they are not adjacent";
+        return view.IsBorder(left.EndKey)
+            ? "their keys belong to different keyspaces, are of different kinds, or have different placement rules"
+            : null;
+    }
+
+    public Proposal Check(RegionInfo info, ClusterView view)
+    {
+        if (WhyNot(info, view) is { Length: > 0 } why)
             return Proposal.Nothing(why);
         var (left, right) = (view.Regions.FindPrevious(info.Region.StartKey), info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey));
-        var (notLeft, notRight) = (WhyNotInto(info, left, info.Region.StartKey), WhyNotInto(info, right, info.Region.EndKey));
+        var (notLeft, notRight) = (WhyNotInto(info, left, info.Region.StartKey, view), WhyNotInto(info, right, info.Region.EndKey, view));
         var target = notLeft.Length > 0 ? right : notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!) ? left : right;
         if (notLeft.Length > 0 && notRight.Length > 0)
             return Proposal.Nothing($"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}");
@@ -40,7 +66,7 @@ internal sealed class MergeChecker(
     private static ulong SizeOf(RegionInfo info) => info.Statistics.ApproximateSize;
 
     /// <summary>Returns why the region doesn't merge into any other; empty if it may.</summary>
-    private string WhyNot(RegionInfo info)
+    private string WhyNot(RegionInfo info, ClusterView view)
     {
         var config = view.Config;
         if (info.IsSizeKnown && (SizeOf(info) > (ulong)config.MaxMergeRegionSize || info.Statistics.ApproximateKeys > (ulong)config.MaxMergeRegionKeys))
@@ -49,25 +75,26 @@ internal sealed class MergeChecker(
             return "PD merges no regions, because merge-schedule-limit is 0";
         if (view.Stores.TimeSinceBegin(view.Now) < config.SplitMergeInterval)
             return "PD merges no regions until it has run for split-merge-interval, because it does not know earlier splits";
-        return WhyNotReady(info) is { Length: > 0 } why ? $"the region does not merge: {why}" : "";
+        return WhyNotReady(info, view) is { Length: > 0 } why ? $"the region does not merge: {why}" : "";
     }
 
     /// <summary>Returns why the region can't take part in a merge now; empty if it can.</summary>
-    private string WhyNotReady(RegionInfo info) =>
+    private string WhyNotReady(RegionInfo info, ClusterView view) =>
         view.WhyNotMovable(info) is { Length: > 0 } why ? why
         : !info.IsSizeKnown ? "its size is not known yet"
         : info.IsBusy ? "it is busy"
-        : splitAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval ? "it was split, or could not merge, less than split-merge-interval ago"
+        : _postponedAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval
+            ? "it was split, or could not merge, less than split-merge-interval ago"
         : info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent ? $"store {silent.StoreId} is not up"
         : "";
 
-    /// <param name="seam">The region key at which the two regions meet.</param>
-    private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString seam) =>
+    /// <param name="border">The region key at which the two regions meet.</param>
+    private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString border, ClusterView view) =>
         target is null ? "there is no region"
-        : view.IsBorder(seam) ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
+        : view.IsBorder(border) ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
         : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
             ? $"with region {target.Region.Id} it would soon be split again"
-        : WhyNotReady(target) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
+        : WhyNotReady(target, view) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
         : view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full ? full
         : new ReplicaChecker(view).Check(target) is { } repair ? $"region {target.Region.Id} is not ready: {repair.Reason}"
         : "";

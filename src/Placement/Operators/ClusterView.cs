@@ -21,12 +21,11 @@ internal sealed class LeaderRules
 /// <summary>
 /// The state of the cluster, as a checker or scheduler needs it for one decision. The scores include the changes that running operators will make.
 /// </summary>
-/// <param name="keyspaces">Null if PD does not split regions where keyspaces begin and end.</param>
 /// <param name="wellPlaced">See <see cref="WellPlaced"/>.</param>
 /// <param name="expected">The changes by the running operators; null to find them out when they are needed.</param>
 internal sealed class ClusterView(
     StoreTable stores, RegionTable regions, OperatorTable operators, StoreLimits limits, SchedulingConfig config, PlacementRules placement,
-    Keyspaces? keyspaces, LeaderRules rules, HashSet<string> wellPlaced, TimeSpan now, ExpectedChanges? expected = null)
+    RegionBorders borders, LeaderRules rules, HashSet<string> wellPlaced, TimeSpan now, ExpectedChanges? expected = null)
 {
     /// <summary>A store with less than this part of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
@@ -165,7 +164,7 @@ internal sealed class ClusterView(
     public RegionRules RulesOf(Region region) => placement.Of(region);
 
     /// <summary>Returns whether PD splits regions at this region key, so that they must not merge across it.</summary>
-    public bool IsBorder(ByteString key) => keyspaces?.IsBound(key) == true || placement.IsBound(key);
+    public bool IsBorder(ByteString key) => borders.Contains(key);
 
     /// <summary>Returns how many voters the region should have; 0 if it keeps those that it has.</summary>
     public int WantedVoters(RegionRules region) => (int)(region.Voters is { HasCount: true } rule ? rule.Count : config.MaxReplicas);

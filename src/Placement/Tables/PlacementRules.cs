@@ -9,6 +9,8 @@ namespace TiKvActors.Placement.Tables;
 internal readonly record struct RegionRules(PlacementRule? Voters, PlacementRule? Learners)
 {
     public bool AreDefault => Voters is null && Learners is null;
+
+    public PlacementRule? For(Peer peer) => peer.Role == PeerRole.Learner ? Learners : Voters;
 }
 
 /// <summary>

@@ -19,6 +19,9 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
 
     public ulong Term { get; set; } = Term;
 
+    /// <summary>The leader, unless it has been removed from the region since it reported. Clients require one of the peers.</summary>
+    public Peer? LeaderAmongPeers => Region.Peers.FirstOrDefault(p => p.Id == Leader?.Id);
+
     /// <summary>The size of the region, and its load in the leader's last heartbeat interval.</summary>
     public RegionStatistics Statistics { get; set; } = _none;
 

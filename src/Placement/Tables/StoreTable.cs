@@ -43,6 +43,8 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     private readonly HashSet<ulong> _stopping = [];
     private TimeSpan? _beganAt;
 
+    public TimeSpan DisconnectTime => disconnectTime;
+
     /// <summary>A store without a heartbeat for this long is down, and its peers are replaced.</summary>
     public TimeSpan MaxStoreDownTime { get; set; }
 

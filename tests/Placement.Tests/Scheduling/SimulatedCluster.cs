@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Scheduling;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -13,7 +13,7 @@ namespace TiKvActors.Placement.Tables;
 /// </code>
 /// Clients refuse to open a keyspace that is not enabled. Clients that have it open already go on using it. Does no I/O.
 /// </summary>
-internal sealed class Keyspaces
+internal sealed class KeyspaceTable
 {
     public const string DefaultName = "DEFAULT";
 
@@ -30,7 +30,7 @@ internal sealed class Keyspaces
 
     private static readonly Comparer<ByteString> _keyOrder = Comparer<ByteString>.Create(KeyRanges.Compare);
 
-    public Keyspaces() => Put(new KeyspaceMeta { Id = KeyspaceId.Default.Value, Name = DefaultName });
+    public KeyspaceTable() => Put(new KeyspaceMeta { Id = KeyspaceId.Default.Value, Name = DefaultName });
 
     /// <summary>All keyspaces in the order of their ids.</summary>
     public IEnumerable<KeyspaceMeta> All => _byId.Values;

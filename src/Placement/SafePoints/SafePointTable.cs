@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Placement;
+namespace TiKvActors.Placement.SafePoints;
 
 /// <param name="Txn">The transaction safe point once <paramref name="Event"/> is applied.</param>
 /// <param name="Gc">The GC safe point once <paramref name="Event"/> is applied.</param>
@@ -17,7 +17,7 @@ internal readonly record struct SafePointDecision(
 /// barrier. Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the wall clock, in milliseconds since 1970 UTC. Does no
 /// I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier.
 /// </summary>
-internal sealed class SafePoints
+internal sealed class SafePointTable
 {
     public const string GcWorker = "gc_worker";
 
@@ -127,5 +127,5 @@ internal sealed class SafePoints
         return change;
     }
 
-    private SafePointDecision Refuse(string why) => new(Txn, Gc, Refusal: why);
+    public SafePointDecision Refuse(string why) => new(Txn, Gc, Refusal: why);
 }

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol.Metapb;
 
-namespace TiKvActors.Placement;
+namespace TiKvActors.Placement.Stores;
 
 internal enum StoreClaim
 {

@@ -1,0 +1,38 @@
+using TiKvActors.Placement.SafePoints;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Placement;
+
+/// <param name="InitialStores">
+/// The number of stores that have to register before the first region is created. The region gets one voter on each of them.
+/// </param>
+/// <param name="ApiVersion">Null: the cluster's existing API mode, or v2 for a new cluster.</param>
+/// <param name="IdWindow">The number of ids that one journal event reserves.</param>
+/// <param name="Address">The host:port of the node on which this PD runs.</param>
+internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint IdWindow = 1000, string Address = "")
+{
+    /// <summary>The URL of this node's PD port for clients; empty if it has none.</summary>
+    public string ClientUrl { get; init; } = "";
+
+    /// <summary>A store without a heartbeat for this long gets no new peers or leaders.</summary>
+    public TimeSpan StoreDisconnectTime { get; init; } = TimeSpan.FromSeconds(20);
+
+    /// <summary>The initial settings. An administrator can change them at run time.</summary>
+    public SchedulingConfig Scheduling { get; init; } = new();
+
+    /// <summary>The size at which stores split a region.</summary>
+    public long SplitBytes { get; init; } = 96L << 20;
+
+    /// <summary>The number of rows at which stores split a region.</summary>
+    public long SplitRows { get; init; } = 960_000;
+
+    /// <summary>The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.</summary>
+    public IReadOnlyList<string> Schedulers { get; init; } = [];
+
+    /// <summary>Whether regions are split so that the raw keys and the transactional keys of each keyspace have regions of their own.</summary>
+    public bool SplitsKeyspaces { get; init; }
+
+    /// <summary>The garbage collection policy. Null: PD doesn't run garbage collection, and an external tool has to advance the safe point.</summary>
+    public GcPolicy? Gc { get; init; }
+}

@@ -1,0 +1,200 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
+using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Placement.Recovery;
+
+/// <summary>
+/// Recovers regions whose majority was lost for good. The caller repeats its request until nothing is left to do. Each time PD compares
+/// the reports of the remaining stores, and tells them the next step. So a recovery can be interrupted anywhere, and PD may move to
+/// another node.
+/// </summary>
+internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, StoreTable stores, RegionTable regions, ReplicaCount replicas)
+{
+    /// <summary>The maximum number of regions, and of lost ranges, in the answer to the caller.</summary>
+    private const int MaxListed = 10_000;
+
+    /// <summary>The maximum number of regions in one message to a store. The next message contains the remaining ones.</summary>
+    private const int MaxRecovered = 10_000;
+
+    /// <summary>The maximum number of lost ranges that get a region with one request. All their events are stored in one write.</summary>
+    private const int MaxCreated = 500;
+
+    private readonly PeerReports _reports = new();
+
+    public void ReportPeers(StorePeersRequest request, PdCall<StorePeersResponse> call) => _reports.Take(request, call.Now);
+
+    public void Recover(RecoverRegionsRequest request, PdCall<RecoverRegionsResponse> call)
+    {
+        var (answer, events, now) = (call.Response, call.Events, call.Now);
+        var lost = stores.All.Where(StoreTable.IsGone).Select(s => s.Id).Concat(request.StoreIds).ToHashSet();
+        var survivors = stores.All.Where(s => !lost.Contains(s.Id)).ToList();
+        if (WhyCannotRecover(request, survivors, now) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+            return;
+        }
+
+        // These events are durable before any store is called. From then on the lost stores can't return.
+        if (request.Confirmed)
+        {
+            events.AddRange(
+                request.StoreIds.Distinct().Select(id => stores.Find(id)!).Where(s => !StoreTable.IsGone(s)).Select(MarkDestroyed));
+            // Otherwise regions would keep the number of replicas that they are left with.
+            replicas.MakeExplicit(events);
+        }
+
+        answer.WaitsForStoreIds.AddRange(survivors.Where(s => _reports.Find(s.Id, now) is null).Select(s => s.Id));
+        var plan = RecoveryPlan.Empty;
+        if (answer.WaitsForStoreIds.Count == 0)
+            plan = RecoveryPlan.Make(survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!), lost.Contains);
+        answer.Regions.AddRange(plan.Regions.Take(MaxListed));
+        answer.LostRanges.AddRange(plan.LostRanges.Take(MaxListed));
+        answer.RegionsWithoutLeader =
+            (uint)plan.Others.Count(r => regions.Find(r.Id)?.Leader is not { } leader || lost.Contains(leader.StoreId));
+        var givenUp = new HashSet<Leftover>();
+        if (request.Confirmed)
+        {
+            ForgetLeaders(plan.Regions, lost);
+            givenUp.UnionWith(plan.Leftovers.Where(l => l.Kind == LeftoverKind.Obsolete));
+        }
+
+        var created = new List<Region>();
+        // A region that was just recovered may still apply a split, and so cover a range that seems to be lost.
+        if (request is { Confirmed: true, FillsLostRanges: true } && plan.Regions.Count == 0)
+        {
+            created.AddRange(plan.LostRanges.Take(MaxCreated)
+                .Select(range => CreateEmptyRegion(range, survivors, lost, plan.Leftovers, givenUp, events)).OfType<Region>());
+        }
+
+        // The caller has to wait for these stores: they can take no replicas of the new regions until they have destroyed the old peers.
+        answer.WaitsForStoreIds.AddRange(givenUp.Select(l => l.StoreId).Distinct());
+        var calls = new List<StoreCall>();
+        foreach (var store in survivors)
+        {
+            if (_reports.Ask(store.Id, now) is not (not 0 and var number))
+                continue;
+            var message = new StorePeersResponse { Header = cluster.OkHeader(), Number = number };
+            if (request.Confirmed)
+            {
+                message.LostStoreIds.AddRange(lost);
+                message.Regions.AddRange(plan.Regions.Where(r => HasPeerOn(r, store.Id)).Take(MaxRecovered)
+                    .Select(r => new RegionToRecover { RegionId = r.Id, Epoch = r.RegionEpoch, MinVersion = MinVersion(r) }));
+                message.Created.AddRange(created.Where(r => HasPeerOn(r, store.Id)));
+                message.GivenUp.AddRange(givenUp.Where(l => l.StoreId == store.Id).Take(MaxRecovered)
+                    .Select(l => new PeerToGiveUp { RegionId = l.Region.Id, Epoch = l.Region.RegionEpoch }));
+            }
+
+            calls.Add(new StoreCall(store.Address, message));
+        }
+
+        call.StoreCalls = calls;
+    }
+
+    private static bool HasPeerOn(Region region, ulong storeId) => region.Peers.Any(p => p.StoreId == storeId);
+
+    /// <returns>Null if the regions can be recovered.</returns>
+    private string? WhyCannotRecover(RecoverRegionsRequest request, List<Store> survivors, TimeSpan now)
+    {
+        if (request.StoreIds.Count == 0)
+            return "name the stores that are destroyed";
+        foreach (var id in request.StoreIds)
+        {
+            if (stores.Find(id) is not { } store)
+                return $"there is no store {id}: AdminApi.ListStoreStatusAsync() shows the stores";
+            if (!StoreTable.IsGone(store) && stores.IsHeard(id, now))
+            {
+                return $"store {id} may be alive: PD heard from it, or started, {stores.SilenceOf(id, now).TotalSeconds:0} s ago. "
+                    + $"If the store is destroyed, try again when it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
+            }
+        }
+
+        if (survivors.Count == 0)
+            return "no store would be left";
+        return survivors.Find(s => !stores.IsHeard(s.Id, now)) is { } silent
+            ? $"store {silent.Id} at {silent.Address} is silent, and may have newer data than the others. "
+                + "Start it, or name it, too, if it is destroyed"
+            : null;
+    }
+
+    private static StoreTableChanged MarkDestroyed(Store store)
+    {
+        var destroyed = store.Clone();
+        (destroyed.State, destroyed.NodeState, destroyed.PhysicallyDestroyed) = (StoreState.Offline, NodeState.Removing, true);
+        return new StoreTableChanged { Store = destroyed };
+    }
+
+    /// <summary>Forgets lost leaders and their terms. The next leader may have a lower term, and PD would ignore its reports.</summary>
+    private void ForgetLeaders(IReadOnlyList<Region> recovered, HashSet<ulong> lost)
+    {
+        foreach (var region in recovered)
+        {
+            if (regions.Find(region.Id) is not { Leader: { } leader } known || !lost.Contains(leader.StoreId))
+                continue;
+            regions.Remove(region.Id);
+            regions.Put(known.Region);
+        }
+    }
+
+    /// <summary>
+    /// Returns the version that the region needs to replace what PD knows of its keys; 0 if it can keep its own. The lost stores may have
+    /// reported a split or another change that no remaining peer has.
+    /// </summary>
+    private ulong MinVersion(Region region)
+    {
+        var newer = regions.Scan(region.StartKey, region.EndKey, limit: 0).Select(r => r.Region)
+            .Where(r => r.RegionEpoch.Version >= region.RegionEpoch.Version && !IsSameOrEarlier(r)).ToList();
+        return newer.Count == 0 ? 0 : newer.Max(r => r.RegionEpoch.Version) + 1;
+
+        bool IsSameOrEarlier(Region known) =>
+            known.Id == region.Id && known.StartKey.Equals(region.StartKey) && known.EndKey.Equals(region.EndKey)
+            && known.RegionEpoch.Version == region.RegionEpoch.Version && known.RegionEpoch.ConfVer <= region.RegionEpoch.ConfVer;
+    }
+
+    /// <summary>Creates an empty region with a single peer for a key range that has lost all voters. PD adds more peers later.</summary>
+    /// <param name="givenUp">Gets the peers that keep all stores from taking the region.</param>
+    /// <returns>Null if no store can take it yet, or if a region there is alive and has moved during the reports.</returns>
+    private Region? CreateEmptyRegion(
+        KeyRange range, List<Store> survivors, HashSet<ulong> lost, IReadOnlyList<Leftover> leftovers, HashSet<Leftover> givenUp,
+        List<IMessage> events)
+    {
+        var known = regions.Scan(range.StartKey, range.EndKey, limit: 0);
+        // PD has created the region before, but its store has not reported it yet.
+        if (known is [{ Region: { Peers.Count: 1 } earlier, Leader: null }] && earlier.StartKey.Equals(range.StartKey)
+            && earlier.EndKey.Equals(range.EndKey) && !lost.Contains(earlier.Peers[0].StoreId))
+        {
+            return earlier;
+        }
+
+        if (known.Exists(r => r.Region.IsMajority(p => !lost.Contains(p.StoreId))))
+            return null;
+        var overlapping = leftovers.Where(l => KeyRanges.Overlaps(l.Region.StartKey, l.Region.EndKey, range.StartKey, range.EndKey)).ToList();
+        var free = survivors.Where(s => !overlapping.Exists(l => l.StoreId == s.Id)).ToList();
+        if (free.Count == 0)
+        {
+            givenUp.UnionWith(overlapping.Where(l => l.Kind == LeftoverKind.Abandoned));
+            return null;
+        }
+
+        // Above every earlier region of these keys.
+        var version = regions.All.Select(r => r.Region.RegionEpoch.Version).DefaultIfEmpty().Max() + 1;
+        var region = new Region
+        {
+            Id = ids.Take(1, events),
+            StartKey = range.StartKey,
+            EndKey = range.EndKey,
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = version },
+            Peers = { new Peer { Id = ids.Take(1, events), StoreId = free.MinBy(s => regions.PeersOn(s.Id))!.Id } },
+        };
+        events.Add(new RegionTableChanged { RemovedRegionIds = { known.Select(r => r.Region.Id) }, Regions = { region } });
+        return region;
+    }
+}

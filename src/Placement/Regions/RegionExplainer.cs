@@ -1,0 +1,88 @@
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Schedulers;
+using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+
+namespace TiKvActors.Placement.Regions;
+
+/// <summary>Tells an administrator what the checkers and the balancing schedulers would do with a region, and why.</summary>
+internal sealed class RegionExplainer(
+    ClusterViews views, RegionInspector inspector, PlacementRuleService rules, OperatorController controller, MergeChecker merges,
+    SchedulerTable schedulers)
+{
+    public void Explain(ExplainRegionRequest request, PdCall<ExplainRegionResponse> call)
+    {
+        var view = views.Exact(call.Now);
+        if (view.Regions.Find(request.RegionId) is not { } info)
+        {
+            call.FailNoRegion(request.RegionId);
+            return;
+        }
+
+        var answer = call.Response;
+        answer.Region = inspector.Describe(info, call.Now);
+        answer.Findings.Add(ExplainRepair(info, view));
+        answer.Findings.Add(new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding });
+        answer.Findings.AddRange(schedulers.All.Where(s => s.Rules is BalanceLeader or BalanceRegion)
+            .Select(s => ExplainBalance(info, view, movesLeader: s.Rules is BalanceLeader)));
+    }
+
+    private RegionFinding ExplainRepair(RegionInfo info, ClusterView view)
+    {
+        var conclusion = "the region has the replicas that it needs";
+        if (new ReplicaChecker(view).Check(info) is { } goal)
+        {
+            var waits = controller.WhyRepairWaits(info, view.Now);
+            conclusion = $"{goal.Kind}, because {goal.Reason}{(waits.Length > 0 ? $". It waits: {waits}" : "")}";
+        }
+
+        var applied = rules.Of(info.Region);
+        var texts = new[] { applied.Voters, applied.Learners }.OfType<PlacementRule>()
+            .Select(r => $"placement rule {r.Id}: {rules.Describe(r)}");
+        return new RegionFinding { Kind = "replicas", Conclusion = string.Join(". By ", texts.Prepend(conclusion)) };
+    }
+
+    private static RegionFinding ExplainBalance(RegionInfo info, ClusterView view, bool movesLeader)
+    {
+        var finding = new RegionFinding { Kind = movesLeader ? BalanceLeader.Name : BalanceRegion.Name };
+        if (view.WhyNotMovable(info) is { Length: > 0 } why)
+        {
+            finding.Conclusion = $"the region stays where it is: {why}";
+            return finding;
+        }
+
+        var source = movesLeader ? info.Leader!.StoreId : info.Voters.MaxBy(id => view.RegionScore(id));
+        var tolerance = BalanceRegion.ToleranceOf(view);
+        finding.Candidates.AddRange(view.Stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCandidate
+        {
+            StoreId = s.Id,
+            Score = movesLeader ? view.LeaderScore(s.Id) : view.RegionScore(s.Id),
+            Obstacle = ObstacleOf(s.Id),
+        }));
+        var able = finding.Candidates.Where(c => c.Obstacle.Length == 0).ToList();
+        finding.Conclusion = able.Count == 0
+            ? "no store is better than the current ones"
+            : $"it could move from store {source} to store {able.MinBy(c => c.Score)!.StoreId}, if no other region is chosen first";
+        return finding;
+
+        string ObstacleOf(ulong target)
+        {
+            if (target == source)
+                return $"it has the {(movesLeader ? "leader" : "peer")} that would move";
+            var obstacle = movesLeader ? view.WhyNoLeader(target, info) : BalanceRegion.WhyNotTo(view, info, source, target);
+            if (obstacle.Length > 0)
+                return obstacle;
+            if (HotRegions.WhyTooBusy(view, info, source, target, areReads: movesLeader) is { Length: > 0 } busy)
+                return busy;
+            var isWorthIt = movesLeader
+                ? BalanceLeader.IsWorthIt(view, source, target)
+                : BalanceRegion.IsWorthIt(view, info, source, target, tolerance);
+            return isWorthIt ? "" : $"a move from store {source} would not improve the balance";
+        }
+    }
+}

@@ -1,0 +1,142 @@
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.Regions;
+
+/// <summary>Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.</summary>
+internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, OperatorController controller, MergeChecker merges)
+{
+    /// <summary>Heartbeats whose region change isn't durable yet. Their leaders and sizes are taken over once it is.</summary>
+    private readonly Dictionary<ulong, RegionHeartbeatRequest> _pending = [];
+
+    public void Apply(RegionTableChanged changed)
+    {
+        foreach (var id in changed.RemovedRegionIds)
+            regions.Remove(id);
+        regions.Put(changed.Regions);
+    }
+
+    /// <summary>Takes over the leaders and sizes from pending heartbeats. Called after the events of an answer are applied.</summary>
+    public void ObserveLeaders()
+    {
+        foreach (var report in _pending.Values)
+        {
+            if (regions.Find(report.Region.Id) is { } known)
+                regions.Report(report.Region.Id, report.Leader, report.Term, StatisticsOf(report, known), report.PendingPeers);
+        }
+
+        _pending.Clear();
+    }
+
+    public void Heartbeat(RegionHeartbeatRequest request, PdCall<RegionHeartbeatResponse> call)
+    {
+        if (request is not { Region: { } region, Leader: { } leader } || !region.Peers.Any(p => p.Id == leader.Id))
+        {
+            call.Fail(ErrorType.InvalidValue, "a region heartbeat needs a region and its leader among the region's peers");
+            return;
+        }
+
+        var answer = call.Response;
+        (answer.RegionId, answer.RegionEpoch, answer.TargetPeer) = (region.Id, region.RegionEpoch, leader);
+        var (stale, changed, replaced) = regions.Judge(region);
+        if (stale)
+            return;
+        _pending[region.Id] = request;
+        if (changed || replaced.Count > 0)
+            call.Events.Add(new RegionTableChanged { Regions = { region }, RemovedRegionIds = { replaced } });
+        var known = regions.Find(region.Id) ?? new RegionInfo(region, leader, request.Term);
+        var reported = known with { Region = region, Leader = leader, Pending = request.PendingPeers };
+        controller.WriteNextStep(reported, answer, call.Events, call.Now);
+        if (call.Events.Count == 0)
+            ObserveLeaders();
+    }
+
+    /// <summary>Handles the heartbeats of regions that haven't changed. Asks for a full one if a region differs from what PD knows.</summary>
+    public void ShortHeartbeats(RegionHeartbeatsRequest request, PdCall<RegionHeartbeatsResponse> call)
+    {
+        foreach (var heartbeat in request.Heartbeats)
+        {
+            if (regions.Find(heartbeat.RegionId) is not { Leader: { } leader } known || leader.Id != heartbeat.LeaderId
+                || known.Term != heartbeat.Term || !known.Region.RegionEpoch.Equals(heartbeat.Epoch))
+            {
+                call.Response.Wanted.Add(heartbeat.RegionId);
+                continue;
+            }
+
+            IReadOnlyList<MetaPeer> pending = heartbeat.PendingPeerIds.Count == 0
+                ? []
+                : [.. known.Region.Peers.Where(p => heartbeat.PendingPeerIds.Contains(p.Id))];
+            regions.Report(known.Region.Id, leader, known.Term, heartbeat.Statistics, pending);
+            if (controller.NextStep(known, call.Events, call.Now) is { } step)
+                call.Response.Steps.Add(step);
+        }
+    }
+
+    /// <summary>Issues the ids for the regions and peers that a split creates.</summary>
+    public void AskSplit(AskBatchSplitRequest request, PdCall<AskBatchSplitResponse> call)
+    {
+        var region = request.Region;
+        if (region is null || regions.Find(region.Id) is null)
+        {
+            call.FailNoRegion(region?.Id ?? 0);
+            return;
+        }
+
+        merges.Postpone(region.Id, call.Now);
+        for (var i = 0u; i < Math.Max(request.SplitCount, 1); i++)
+        {
+            var first = ids.Take(1 + (uint)region.Peers.Count, call.Events);
+            call.Response.Ids.Add(new SplitID
+            {
+                NewRegionId = first,
+                NewPeerIds = { Enumerable.Range(1, region.Peers.Count).Select(n => first + (ulong)n) },
+            });
+            merges.Postpone(first, call.Now);
+        }
+    }
+
+    /// <summary>Records the regions of a split before their leaders send heartbeats of their own.</summary>
+    public void ReportSplit(ReportBatchSplitRequest request, PdCall<ReportBatchSplitResponse> call)
+    {
+        var change = new RegionTableChanged();
+        foreach (var region in request.Regions)
+        {
+            var (stale, changed, replaced) = regions.Judge(region);
+            if (stale || !changed)
+                continue;
+            change.Regions.Add(region);
+            // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real leaders report.
+            if (regions.Find(region.Id) is null && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader)
+                _pending.TryAdd(region.Id, new RegionHeartbeatRequest { Region = region, Leader = leader });
+            // Another region of the same split may still have its old, wider range here. Its own report follows in this loop.
+            change.RemovedRegionIds.AddRange(replaced.Where(id => request.Regions.All(r => r.Id != id)));
+        }
+
+        if (change.Regions.Count > 0)
+            call.Events.Add(change);
+    }
+
+    /// <summary>Returns the region's new size and load. Values that the leader has not measured stay as they are known.</summary>
+    /// <returns>Null if the leader has measured nothing yet.</returns>
+    private static RegionStatistics? StatisticsOf(RegionHeartbeatRequest report, RegionInfo known)
+    {
+        if (report is { ApproximateSize: 0, Interval: null })
+            return null;
+        var statistics = new RegionStatistics(known.Statistics)
+        {
+            ApproximateSize = report.ApproximateSize,
+            ApproximateKeys = report.ApproximateKeys,
+        };
+        if (report.Interval is not { } time)
+            return statistics;
+        (statistics.WrittenBytes, statistics.WrittenKeys) = (report.BytesWritten, report.KeysWritten);
+        (statistics.ReadBytes, statistics.ReadKeys) = (report.BytesRead, report.KeysRead);
+        statistics.Millis = 1000 * (time.EndTimestamp - time.StartTimestamp);
+        return statistics;
+    }
+}

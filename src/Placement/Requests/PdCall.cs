@@ -1,0 +1,60 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.Requests;
+
+/// <summary>One call of PD's API: when it arrived, and what its handler has decided.</summary>
+/// <param name="header">The header of the response.</param>
+internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
+{
+    /// <summary>The monotonic time at which the request arrived.</summary>
+    public TimeSpan Now => now;
+
+    /// <summary>The same time in milliseconds since 1970 UTC.</summary>
+    public long Wall => wall;
+
+    /// <summary>The events to persist. The response is sent once they are durable.</summary>
+    public List<IMessage> Events { get; } = [];
+
+    /// <inheritdoc cref="PdDecision.StoreToAsk"/>
+    public string? StoreToAsk { get; set; }
+
+    /// <inheritdoc cref="PdDecision.Calls"/>
+    public IReadOnlyList<StoreCall> StoreCalls { get; set; } = [];
+
+    /// <summary>The rest of a long handler. PD processes other commands first, and then calls it with the new time.</summary>
+    public Action<TimeSpan>? Continuation { get; set; }
+
+    public bool HasFailed => header.Error is not null;
+
+    /// <summary>Puts an error into the header of the response.</summary>
+    public void Fail(ErrorType type, string message) => header.Error = new Error { Type = type, Message = message };
+
+    public void FailNoStore(ulong id) => Fail(ErrorType.EntryNotFound, $"there is no store {id}");
+
+    public void FailNoRegion(ulong id) => Fail(ErrorType.RegionNotFound, $"region {id} not found");
+
+    public void FailNoKeyspace(uint id) => Fail(ErrorType.EntryNotFound, $"there is no keyspace with id {id}");
+}
+
+/// <summary>A call with the response that its handler fills in.</summary>
+internal sealed class PdCall<TResponse> : PdCall
+    where TResponse : IPdResponse, new()
+{
+    public PdCall(ResponseHeader header, TimeSpan now, long wall)
+        : base(header, now, wall) => Response = new TResponse { Header = header };
+
+    public TResponse Response { get; }
+
+    public PdDecision ToDecision()
+    {
+        if (Continuation is not { } continuation)
+            return new PdDecision(Response, Events) { StoreToAsk = StoreToAsk, Calls = StoreCalls };
+        Continuation = null;
+        return PdDecision.Continue(later =>
+        {
+            continuation(later);
+            return ToDecision();
+        });
+    }
+}

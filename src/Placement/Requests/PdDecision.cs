@@ -1,0 +1,25 @@
+using Google.Protobuf;
+
+namespace TiKvActors.Placement.Requests;
+
+/// <param name="Address">The host:port of the store.</param>
+internal sealed record StoreCall(string Address, IMessage Message);
+
+/// <summary>The result of a command: the events to persist, and the answer to send once they are durable.</summary>
+internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
+{
+    /// <summary>The host:port of a store that PD has to ask for a sign of life; null if there is none.</summary>
+    public string? StoreToAsk { get; init; }
+
+    /// <summary>
+    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and PD can process other commands.
+    /// </summary>
+    public Func<TimeSpan, PdDecision>? Rest { get; init; }
+
+    /// <summary>The messages that PD sends to stores once the events are durable.</summary>
+    public IReadOnlyList<StoreCall> Calls { get; init; } = [];
+
+    public static PdDecision Reply(IMessage answer) => new(answer, []);
+
+    public static PdDecision Continue(Func<TimeSpan, PdDecision> rest) => new(null!, []) { Rest = rest };
+}

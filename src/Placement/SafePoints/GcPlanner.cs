@@ -1,0 +1,77 @@
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.SafePoints;
+
+/// <summary>
+/// Asks whether there is garbage to collect. The answer is an <see cref="AdvanceTxnSafePointResponse"/>. Its new safe point is 0 if there
+/// is nothing to do. Otherwise all locks older than it have to be resolved before the GC safe point may follow.
+/// </summary>
+internal sealed class BeginGc
+{
+    public static readonly BeginGc Instance = new();
+}
+
+/// <param name="Problem">Why the last run failed; empty if it succeeded.</param>
+internal sealed record GcEnded(string Problem);
+
+/// <summary>
+/// Advances the safe point according to <see cref="GcPolicy"/> when the GC worker asks for its next run. Progress is stored only in the
+/// safe points, so another worker can continue at any moment.
+/// </summary>
+/// <param name="policy">Null: PD doesn't run garbage collection.</param>
+internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnations incarnations, SafePointTable points)
+{
+    private string _problem = "";
+
+    /// <summary>When a client last requested a timestamp, in milliseconds since 1970 UTC.</summary>
+    private long _lastTxnStart;
+
+    /// <summary>Treats the timestamps of earlier incarnations as a client's, because this one can't tell who requested them.</summary>
+    public void Start() => _lastTxnStart = incarnations.TimestampWindowEnd;
+
+    /// <summary>
+    /// Records that a client requested a timestamp and may start a transaction. Ignores requests from stores, which need timestamps for
+    /// other purposes.
+    /// </summary>
+    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    public void NoteTimestamps(TsoRequest request, long wall)
+    {
+        if (request.Header?.SenderId is null or 0)
+            _lastTxnStart = wall;
+    }
+
+    /// <param name="uptime">How long this incarnation has been serving.</param>
+    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    public PdDecision BeginRun(TimeSpan uptime, long wall)
+    {
+        var answer = new AdvanceTxnSafePointResponse { Header = cluster.OkHeader() };
+        if (!incarnations.IsServing || !cluster.IsBootstrapped || !cluster.HasTransactions
+            || policy?.Next(points, _lastTxnStart, wall, uptime) is not { } target)
+        {
+            return PdDecision.Reply(answer);
+        }
+
+        var decision = points.AdvanceTxn(Math.Max(target, points.Txn), wall);
+        // If a barrier blocks the advance, and everything up to the barrier has been collected, there is nothing to do.
+        answer.NewTxnSafePoint = decision.Txn > points.Gc ? decision.Txn : 0;
+        return new PdDecision(answer, decision.Event is { } change ? [change] : []);
+    }
+
+    public PdDecision EndRun(GcEnded ended)
+    {
+        _problem = ended.Problem;
+        return PdDecision.Reply(new ResponseHeader());
+    }
+
+    /// <summary>Adds the policy, and the problem of the last run, to an answer.</summary>
+    public void AddStatus(GetGCStateResponse answer)
+    {
+        if (policy is null)
+            return;
+        answer.LifeTimeMillis = (ulong)policy.LifeTime.TotalMilliseconds;
+        answer.RunIntervalMillis = (ulong)policy.Interval.TotalMilliseconds;
+        answer.Problem = _problem;
+    }
+}

@@ -1,0 +1,169 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Keyspacepb;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.SafePoints;
+
+/// <summary>Answers requests for safe points and barriers, in the newer and the older API (docs/internals/architecture.md).</summary>
+internal sealed class SafePointService(SafePointTable points, KeyspaceTable keyspaces, Incarnations incarnations, GcPlanner gc)
+{
+    private const uint AllKeyspaces = uint.MaxValue;
+
+    // ---- The newer API
+
+    public void GetState(GetGCStateRequest request, PdCall<GetGCStateResponse> call)
+    {
+        if (CheckScope(request.KeyspaceScope, call, advances: false))
+            call.Response.GcState = SharedState(request.ExcludeGcBarriers, call.Wall);
+        call.Response.NowMillis = (ulong)call.Wall;
+        gc.AddStatus(call.Response);
+    }
+
+    public void GetAllStates(GetAllKeyspacesGCStatesRequest request, PdCall<GetAllKeyspacesGCStatesResponse> call)
+    {
+        call.Response.GcStates.Add(SharedState(request.ExcludeGcBarriers, call.Wall));
+        var enabled = keyspaces.All.Where(k => k.State == KeyspaceState.Enabled);
+        call.Response.GcStates.AddRange(enabled.Select(k => new GCState { KeyspaceScope = new KeyspaceScope { KeyspaceId = k.Id } }));
+    }
+
+    public void AdvanceTxn(AdvanceTxnSafePointRequest request, PdCall<AdvanceTxnSafePointResponse> call)
+    {
+        if (!CheckScope(request.KeyspaceScope, call, advances: true))
+            return;
+        var decision = RefuseFuture(request.Target, call.Wall) ?? points.AdvanceTxn(request.Target, call.Wall);
+        if (!Record(decision, call))
+            return;
+        (call.Response.OldTxnSafePoint, call.Response.NewTxnSafePoint) = (points.Txn, decision.Txn);
+        if (decision.Blocker is { } blocker)
+            call.Response.BlockerDescription = Describe(blocker, call.Wall);
+    }
+
+    public void AdvanceGc(AdvanceGCSafePointRequest request, PdCall<AdvanceGCSafePointResponse> call)
+    {
+        if (!CheckScope(request.KeyspaceScope, call, advances: true))
+            return;
+        var decision = points.AdvanceGc(request.Target);
+        if (Record(decision, call))
+            (call.Response.OldGcSafePoint, call.Response.NewGcSafePoint) = (points.Gc, decision.Gc);
+    }
+
+    public void SetBarrier(SetGCBarrierRequest request, PdCall<SetGCBarrierResponse> call)
+    {
+        if (!CheckScope(request.KeyspaceScope, call, advances: false))
+            return;
+        var decision = points.SetBarrier(request.BarrierId, request.BarrierTs, request.TtlSeconds, call.Wall);
+        if (Record(decision, call) && decision.Event is { } change)
+            call.Response.NewBarrierInfo = InfoOf(change.Barriers[0], call.Wall);
+    }
+
+    public void DeleteBarrier(DeleteGCBarrierRequest request, PdCall<DeleteGCBarrierResponse> call)
+    {
+        if (!CheckScope(request.KeyspaceScope, call, advances: false))
+            return;
+        if (Record(points.RemoveBarrier(request.BarrierId), call) && points.Find(request.BarrierId) is { } deleted)
+            call.Response.DeletedBarrierInfo = InfoOf(deleted, call.Wall);
+    }
+
+    // ---- The older API
+
+    public void GetGcSafePoint(GetGCSafePointRequest request, PdCall<GetGCSafePointResponse> call) => call.Response.SafePoint = points.Gc;
+
+    public void UpdateGcSafePoint(UpdateGCSafePointRequest request, PdCall<UpdateGCSafePointResponse> call)
+    {
+        var decision = RefuseFuture(request.SafePoint, call.Wall) ?? points.AdvanceBoth(request.SafePoint, call.Wall);
+        if (Record(decision, call))
+            call.Response.NewSafePoint = decision.Gc;
+    }
+
+    /// <summary>
+    /// Answers with the lowest safe point of all services. This is the barrier that has just blocked the transaction safe point, or else
+    /// the transaction safe point itself, because no barrier is below it. A service that asks for a lower safe point gets no error; it
+    /// sees from the answer that it is too late.
+    /// </summary>
+    public void UpdateService(UpdateServiceGCSafePointRequest request, PdCall<UpdateServiceGCSafePointResponse> call)
+    {
+        var (id, target, wall) = (request.ServiceId.ToStringUtf8(), Math.Max(request.SafePoint, points.Txn), call.Wall);
+        var decision = id switch
+        {
+            _ when ByteString.CopyFromUtf8(id) != request.ServiceId => points.Refuse("a service's id must be UTF-8"),
+            SafePointTable.GcWorker when request.TTL != long.MaxValue =>
+                points.Refuse($"the safe point of {id} never expires: its TTL must be {long.MaxValue}, not {request.TTL}"),
+            SafePointTable.GcWorker => RefuseFuture(target, wall) ?? points.AdvanceTxn(target, wall),
+            _ when request.TTL <= 0 => points.RemoveBarrier(id),
+            _ when request.SafePoint < points.Txn => new SafePointDecision(points.Txn, points.Gc),
+            _ => points.SetBarrier(id, request.SafePoint, request.TTL, wall),
+        };
+        if (!Record(decision, call))
+            return;
+        var lowest = decision.Blocker is { } blocker
+            ? InfoOf(blocker, wall)
+            : new GCBarrierInfo { BarrierId = SafePointTable.GcWorker, BarrierTs = decision.Txn, TtlSeconds = long.MaxValue };
+        call.Response.ServiceId = ByteString.CopyFromUtf8(lowest.BarrierId);
+        (call.Response.TTL, call.Response.MinSafePoint) = (lowest.TtlSeconds, lowest.BarrierTs);
+    }
+
+    // ---- Both
+
+    /// <summary>
+    /// Returns whether the request applies to the safe points that all keyspaces share; if not, fails the call. No keyspace has safe
+    /// points of its own. As in TiKV's PD, reads and barriers of a single keyspace therefore use the shared ones, and requests to advance
+    /// the safe point of a single keyspace are refused.
+    /// </summary>
+    private bool CheckScope(KeyspaceScope? scope, PdCall call, bool advances)
+    {
+        if (scope is null || scope.KeyspaceId > KeyspaceId.MaxValue)
+            return true;
+        if (keyspaces.Find(scope.KeyspaceId) is not { } keyspace)
+            call.FailNoKeyspace(scope.KeyspaceId);
+        else if (advances)
+            call.Fail(ErrorType.Unknown, $"keyspace {keyspace.Name} has no safe points of its own: all keyspaces share them");
+        return !call.HasFailed;
+    }
+
+    /// <summary>
+    /// Refuses a target that is beyond all issued timestamps. Safe points never decrease, so it would block every future transaction.
+    /// </summary>
+    /// <returns>Null if the target is not in the future.</returns>
+    private SafePointDecision? RefuseFuture(ulong target, long wall)
+    {
+        var end = Math.Max(points.Txn, (ulong)TimestampLayout.Compose(Math.Max(incarnations.TimestampWindowEnd, wall), 0));
+        return target <= end ? null : points.Refuse(
+            $"safe point {target} is beyond every timestamp that PD has issued (up to {end}): no transaction could begin any more");
+    }
+
+    /// <summary>Adds the decision's event to the call, or fails the call. The safe points change only when the event is applied.</summary>
+    /// <returns>False if the decision is a refusal.</returns>
+    private static bool Record(SafePointDecision decision, PdCall call)
+    {
+        if (decision.Refusal is { } why)
+            call.Fail(ErrorType.Unknown, why);
+        else if (decision.Event is { } change)
+            call.Events.Add(change);
+        return !call.HasFailed;
+    }
+
+    private GCState SharedState(bool excludesBarriers, long wall)
+    {
+        var state = new GCState
+        {
+            KeyspaceScope = new KeyspaceScope { KeyspaceId = AllKeyspaces },
+            TxnSafePoint = points.Txn,
+            GcSafePoint = points.Gc,
+        };
+        if (!excludesBarriers)
+            state.GcBarriers.AddRange(points.Barriers(wall).Select(b => InfoOf(b, wall)));
+        return state;
+    }
+
+    private static GCBarrierInfo InfoOf(GcBarrier barrier, long wall) =>
+        new() { BarrierId = barrier.Id, BarrierTs = barrier.Ts, TtlSeconds = SafePointTable.TtlSeconds(barrier, wall) };
+
+    private static string Describe(GcBarrier barrier, long wall) =>
+        $"barrier {barrier.Id} at {barrier.Ts}, "
+        + (barrier.ExpiresAt == 0 ? "which never expires" : $"which expires in {SafePointTable.TtlSeconds(barrier, wall)} s");
+}

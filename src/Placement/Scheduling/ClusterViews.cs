@@ -1,0 +1,37 @@
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Tables;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not durable.</summary>
+internal sealed class ClusterViews(
+    StoreTable stores, RegionTable regions, OperatorTable operators, RuntimeSettings settings, PlacementRules placement,
+    RegionBorders borders)
+{
+    private readonly StoreLimits _limits = new();
+
+    /// <summary>See <see cref="ClusterView.WellPlaced"/>.</summary>
+    private readonly HashSet<string> _wellPlaced = [];
+
+    /// <summary>What the running operators will change. It would take too long to compute this for each heartbeat.</summary>
+    private ExpectedChanges? _expected;
+
+    public LeaderRules LeaderRules { get; set; } = new();
+
+    /// <summary>Returns a view whose scores are computed from the operators that run now.</summary>
+    public ClusterView Exact(TimeSpan now) => Create(now, expected: null);
+
+    /// <summary>Returns a cheaper view, whose scores count the operators as of the last <see cref="RefreshExpectedChanges"/>.</summary>
+    public ClusterView Cached(TimeSpan now) => Create(now, _expected);
+
+    public void RefreshExpectedChanges() => _expected = new ExpectedChanges(operators, regions);
+
+    /// <summary>Adds an operator that has just begun to the cached scores.</summary>
+    public void Expect(RegionGoal goal, RegionInfo info) => _expected?.Add(goal, info);
+
+    public void ForgetWellPlaced() => _wellPlaced.Clear();
+
+    private ClusterView Create(TimeSpan now, ExpectedChanges? expected) =>
+        new(stores, regions, operators, _limits, settings.Current, placement, borders, LeaderRules, _wellPlaced, now, expected);
+}

@@ -1,0 +1,96 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Schedulers;
+using TiKvActors.Placement.Tables;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>Does PD's periodic work: ends operators that take too long, and runs the patrol and the schedulers that are due.</summary>
+internal sealed class Coordinator(
+    StoreTable stores, RegionTable regions, OperatorTable operators, SchedulerTable schedulers, ClusterViews views,
+    OperatorController controller, Patrol patrol)
+{
+    /// <summary>The maximum number of operators that a scheduler begins in one run.</summary>
+    private const int MaxOperatorsPerRun = 64;
+
+    /// <summary>The part of the regions whose leaders must have reported before schedulers run.</summary>
+    private const double MinReportedRatio = 0.8;
+
+    /// <summary>How long schedulers wait for these reports.</summary>
+    private static readonly TimeSpan _maxWaitForReports = TimeSpan.FromMinutes(5);
+
+    /// <summary>PD schedules several times a second. After a pause of this length, its process was suspended.</summary>
+    private static readonly TimeSpan _minSuspension = TimeSpan.FromSeconds(5);
+
+    private TimeSpan? _lastRun;
+
+    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <returns>The events to persist before the new steps are sent.</returns>
+    public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, Random random)
+    {
+        NoteTime(now);
+        _lastRun = now;
+        var events = new List<IMessage>();
+        operators.Expire(regions, now);
+        views.RefreshExpectedChanges();
+        patrol.Run(events, now);
+        views.LeaderRules = schedulers.Rules(stores, views.LeaderRules.SlowStore ?? 0, now, wall);
+        foreach (var scheduler in KnowsLeaders(now) ? schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now) : [])
+            Run(scheduler, events, now, random);
+        return events;
+    }
+
+    /// <summary>
+    /// Detects that PD's process was suspended. This time doesn't count as silence of the stores, because PD could not receive heartbeats.
+    /// </summary>
+    public void NoteTime(TimeSpan now)
+    {
+        stores.Begin(now);
+        if (now - _lastRun is not { } gap || gap < _minSuspension)
+            return;
+        stores.Ignore(gap);
+        operators.Ignore(gap);
+        _lastRun = now;
+    }
+
+    /// <summary>
+    /// Returns whether enough leaders have reported since PD started. Before that, a store whose leaders haven't reported would seem to
+    /// have none.
+    /// </summary>
+    private bool KnowsLeaders(TimeSpan now) =>
+        regions.Led >= MinReportedRatio * regions.Count || stores.TimeSinceBegin(now) > _maxWaitForReports;
+
+    private void Run(ActiveScheduler scheduler, List<IMessage> events, TimeSpan now, Random random)
+    {
+        var begun = 0;
+        var finding = "";
+        for (; begun < MaxOperatorsPerRun; begun++)
+        {
+            var view = views.Cached(now);
+            var limit = LimitOf(scheduler.Rules.Limit, view.Config);
+            if (operators.Count(scheduler.Rules.Limit) >= limit)
+            {
+                finding = $"the maximum of {limit} operators is running";
+                break;
+            }
+
+            var proposal = scheduler.Rules.Next(view, random);
+            finding = proposal.Finding;
+            if (proposal.Goal is not { } goal)
+                break;
+            controller.Begin(goal, events, now);
+        }
+
+        scheduler.Ran(finding, begun > 0, now);
+    }
+
+    private static int LimitOf(OperatorLimit limit, SchedulingConfig config) => limit switch
+    {
+        OperatorLimit.Leader => config.LeaderScheduleLimit,
+        OperatorLimit.Region => config.RegionScheduleLimit,
+        OperatorLimit.Replica => config.ReplicaScheduleLimit,
+        OperatorLimit.Hot => config.HotRegionScheduleLimit,
+        OperatorLimit.Merge => config.MergeScheduleLimit,
+        _ => int.MaxValue,
+    };
+}

@@ -1,0 +1,231 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>Steps for regions whose leaders are on the same store. They are sent without waiting for a heartbeat.</summary>
+/// <param name="Address">The host:port of the store.</param>
+internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
+
+/// <summary>
+/// Leads each region to its goal. A region's next step is decided whenever its leader reports, and the first step of a new operator is
+/// sent at once. The step may also begin a repair, or end an operator.
+/// </summary>
+internal sealed class OperatorController(
+    ClusterInfo cluster, IdAllocator ids, StoreTable stores, RegionTable regions, OperatorTable operators, ClusterViews views,
+    RegionBorders borders, MergeChecker merges)
+{
+    /// <summary>Steps that wait until the events of their decision are durable.</summary>
+    private readonly List<(ulong StoreId, RegionHeartbeatResponse Step)> _unsent = [];
+
+    /// <summary>Begins an operator, and sends its first step.</summary>
+    public RegionOperator Begin(RegionGoal goal, List<IMessage> events, TimeSpan now)
+    {
+        var (begun, info) = (operators.Begin(goal, now), regions.Find(goal.RegionId)!);
+        views.Expect(goal, info);
+        PushNextStep(info, events, now);
+        return begun;
+    }
+
+    /// <summary>Decides a region's next step, and writes it into the answer to its leader's heartbeat.</summary>
+    public void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
+    {
+        var step = Advance(info, events, now);
+        (answer.TransferLeader, answer.ChangePeerV2, answer.Merge) = (step.Transfer, step.Change, step.Merge);
+        if (!HasStep(answer) && borders.In(info.Region) is { Count: > 0 } keys)
+            answer.SplitRegion = new SplitRegion { Policy = CheckPolicy.Usekey, Keys = { keys } };
+    }
+
+    /// <summary>Decides the next step of a region with a known leader.</summary>
+    /// <returns>The message for the leader; null if there is no step.</returns>
+    public RegionHeartbeatResponse? NextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    {
+        var answer = new RegionHeartbeatResponse
+        {
+            Header = cluster.OkHeader(),
+            RegionId = info.Region.Id,
+            RegionEpoch = info.Region.RegionEpoch,
+            TargetPeer = info.Leader,
+        };
+        WriteNextStep(info, answer, events, now);
+        return HasStep(answer) ? answer : null;
+    }
+
+    /// <summary>Decides a region's next step without waiting for a heartbeat. <see cref="TakePushes"/> returns it.</summary>
+    public void PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    {
+        var running = operators.Find(info.Region.Id);
+        var seenAt = running?.SeenAt;
+        var step = NextStep(info, events, now);
+        // Only heartbeats show that the region's leader is alive.
+        if (seenAt is { } seen)
+            running!.SeenAt = seen;
+        if (step is not null)
+            _unsent.Add((info.Leader!.StoreId, step));
+    }
+
+    /// <summary>Returns the steps to send to stores. Called after the events of the last decision are applied.</summary>
+    public IReadOnlyList<PdPush> TakePushes()
+    {
+        if (_unsent.Count == 0)
+            return [];
+        var pushes = _unsent.GroupBy(s => s.StoreId, s => s.Step).Where(g => stores.Find(g.Key) is not null)
+            .Select(g => new PdPush(
+                stores.Find(g.Key)!.Address, new RegionHeartbeatsResponse { Header = cluster.OkHeader(), Steps = { g } }))
+            .ToList();
+        _unsent.Clear();
+        return pushes;
+    }
+
+    /// <summary>Returns why the next step of the region's repair has to wait; empty if it doesn't, or if there is no repair.</summary>
+    public string WhyRepairWaits(RegionInfo info, TimeSpan now)
+    {
+        if (info.Leader is not { } leader)
+            return $"region {info.Region.Id}: its leader has not reported since PD started";
+        var view = views.Cached(now);
+        if (new ReplicaChecker(view).Check(info) is not { } goal)
+            return "";
+        var step = PlannerFor(view).Next(info.Region, leader, info.Pending, goal, _ => "", () => 0, now);
+        var waits = step.IsDone ? goal.Waits : step.Waits;
+        return waits.Length > 0 ? $"region {info.Region.Id}: {waits}" : "";
+    }
+
+    private static bool HasStep(RegionHeartbeatResponse answer) =>
+        answer.TransferLeader is not null || answer.ChangePeerV2 is not null || answer.SplitRegion is not null || answer.Merge is not null;
+
+    private RegionPlanner PlannerFor(ClusterView view) =>
+        new(stores, view.Config.RemoveExtraReplica, id => !view.Rules.Evicted.ContainsKey(id));
+
+    private RegionStep Advance(RegionInfo info, List<IMessage> events, TimeSpan now)
+    {
+        var region = info.Region;
+        var running = operators.Find(region.Id);
+        running?.SeenAt = now;
+        if (info.Leader is not { } leader || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+            return RegionStep.None;
+        var view = views.Cached(now);
+        var repair = new ReplicaChecker(view).Check(info);
+        if (running is not null && WhyMustEnd(running, repair, region, view) is var (status, why))
+        {
+            operators.End(region.Id, status, why, now);
+            running = null;
+        }
+
+        if (running is { Goal.IsRepair: true })
+            running.Goal = repair!.IsUrgent ? repair : repair with { Kind = running.Goal.Kind, Reason = running.Goal.Reason };
+        if ((running?.Goal ?? repair) is not { } goal)
+            return RegionStep.None;
+        var target = regions.Find(goal.MergeInto)?.Region;
+        if (target is not null)
+        {
+            var byRole = target.Peers.ToLookup(RegionTable.Votes, p => p.StoreId);
+            goal = goal with { Stores = [.. byRole[true]], Learners = [.. byRole[false]] };
+        }
+        else if (!goal.IsRepair)
+        {
+            goal = goal with { Learners = [.. goal.Learners.Union(view.WantedLearners(info))] };
+        }
+
+        // Improvements of locations leave half of the limit to regions that lack a replica.
+        var limit = goal.IsUrgent ? view.Config.ReplicaScheduleLimit : (int)((view.Config.ReplicaScheduleLimit + 1L) / 2);
+        var mayBegin = running is not null || operators.Count(OperatorLimit.Replica) < limit;
+        var step = PlannerFor(view).Next(
+            region, leader, info.Pending, goal,
+            id => !mayBegin ? "other regions come first" : running?.CountedStore == id ? "" : view.WhyNotNow(id, info.BalancedSize),
+            () => ids.Take(1, events), now);
+        // The operator ends when the region is gone.
+        if (step.IsDone && running is not null && target is not null)
+            step = MergeStep(running, region, target);
+        UpdateOperator(info, running, goal, step, view);
+        return step;
+    }
+
+    private RegionStep MergeStep(RegionOperator merge, Region region, Region target)
+    {
+        // The region would stop serving, only to wait for this replica.
+        if (merge.MergedFrom == 0 && regions.Find(target.Id) is { Pending: [var pending, ..] })
+            return RegionStep.Wait($"the replica of region {target.Id} on store {pending.StoreId} has not caught up");
+        if (merge.MergedFrom == 0)
+            merge.MergedFrom = region.RegionEpoch.Version;
+        return new RegionStep(Merge: new Merge { Target = target });
+    }
+
+    /// <summary>Returns why a running operator has to end before its region's next step; null if it goes on.</summary>
+    private (OperatorStatus Status, string Why)? WhyMustEnd(RegionOperator running, RegionGoal? repair, Region region, ClusterView view)
+    {
+        var goal = running.Goal;
+        // What is left to do may have a goal that doesn't change with each step. It gets an operator and a deadline of its own.
+        if (goal.IsRepair)
+            return repair is not { IsRepair: true } ? (OperatorStatus.Success, "") : null;
+        if (goal.MergeInto != 0 && WhyMergeMustEnd(running, region, view) is { } why)
+            return (OperatorStatus.Cancel, why);
+        // A transfer of the leader takes a moment and touches no peers. A repair that no store can take must not keep administrators from
+        // other moves.
+        var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
+        if (movesPeers && repair is { IsUrgent: true, Waits: "" })
+            return (OperatorStatus.Replace, $"{repair.Kind} comes first");
+        // The disk may have filled up since the operator began.
+        if (view.WhyNoSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
+            return (OperatorStatus.Cancel, full);
+        var silent = goal.Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner)).Append(goal.Leader)
+            .FirstOrDefault(id => id != 0 && !view.IsUp(id));
+        return silent != 0 ? (OperatorStatus.Cancel, $"store {silent} is not up") : null;
+    }
+
+    private string? WhyMergeMustEnd(RegionOperator merge, Region region, ClusterView view)
+    {
+        if (regions.Find(merge.Goal.MergeInto)?.Region is not { } target)
+            return $"region {merge.Goal.MergeInto} no longer exists";
+        // Otherwise the region would give up a replica to be on the same stores.
+        if (RegionTable.VotersOf(target) < RegionTable.VotersOf(region))
+            return $"region {target.Id} has fewer replicas";
+        if (MergeChecker.WhyIncompatible(region, target, view) is { } why)
+            return why;
+        if (view.WhyNoSpace(region, target) is { Length: > 0 } noSpace)
+            return noSpace;
+        // A merge raises the version when it begins, and again when it is rolled back.
+        if (merge.MergedFrom == 0 || region.RegionEpoch.Version <= merge.MergedFrom + 1)
+            return null;
+        // Trying again at once would interrupt the service again.
+        merges.Postpone(region.Id, view.Now);
+        return "the merge was not possible, and the region serves again";
+    }
+
+    /// <summary>Updates the region's operator after a step. A repair becomes an operator when it changes the region's peers.</summary>
+    private void UpdateOperator(RegionInfo info, RegionOperator? running, RegionGoal goal, RegionStep step, ClusterView view)
+    {
+        var region = info.Region;
+        if (step.IsDone)
+        {
+            var status = goal.Waits.Length > 0 ? OperatorStatus.Cancel : OperatorStatus.Success;
+            if (running is not null)
+                operators.End(region.Id, status, goal.Waits, view.Now);
+            return;
+        }
+
+        // PD may have restarted after a repair had added its learner.
+        var isUnderWay = goal.IsRepair && step.Waits.Length > 0
+            && region.Peers.Any(p => p.Role == PeerRole.Learner && goal.Stores.Contains(p.StoreId));
+        if (running is null && (step.Change is not null || isUnderWay))
+        {
+            running = operators.Begin(goal, view.Now);
+            views.Expect(goal, info);
+        }
+
+        if (running is null)
+            return;
+        running.Detail = step.Waits;
+        var added = step.Change?.Changes.FirstOrDefault(c => region.Peers.All(p => p.Id != c.Peer.Id))?.Peer.StoreId ?? 0;
+        if (added == 0 || running.CountedStore == added)
+            return;
+        view.CountNewPeer(added, info.BalancedSize);
+        running.CountedStore = added;
+    }
+}

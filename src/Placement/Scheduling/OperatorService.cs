@@ -1,0 +1,145 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Schedulers;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>Lists, begins and cancels operators for administrators and clients.</summary>
+internal sealed class OperatorService(RegionTable regions, OperatorTable operators, ClusterViews views, OperatorController controller)
+{
+    private readonly Scatterer _scatterer = new();
+
+    public void List(ListOperatorsRequest request, PdCall<ListOperatorsResponse> call) => call.Response.Operators.AddRange(
+        operators.Running.OrderByDescending(o => o.Began).Concat(request.WithEnded ? operators.Ended : [])
+            .Where(o => request.RegionId == 0 || o.Goal.RegionId == request.RegionId).Select(o => o.Describe(call.Now)));
+
+    public void Get(GetOperatorRequest request, PdCall<GetOperatorResponse> call)
+    {
+        var found = operators.Find(request.RegionId) ?? operators.Ended.FirstOrDefault(o => o.Goal.RegionId == request.RegionId);
+        if (found is null)
+        {
+            call.Fail(ErrorType.RegionNotFound, $"PD has no operator for region {request.RegionId}");
+            return;
+        }
+
+        var answer = call.Response;
+        answer.RegionId = request.RegionId;
+        answer.Desc = ByteString.CopyFromUtf8(found.Goal.Kind);
+        answer.Kind = ByteString.CopyFromUtf8(found.Goal.Stores.Count > 0 ? "region" : "leader");
+        answer.Status = found.Status;
+    }
+
+    public void Add(AddOperatorRequest request, PdCall<AddOperatorResponse> call)
+    {
+        if (regions.Find(request.RegionId) is not { } info)
+        {
+            call.FailNoRegion(request.RegionId);
+            return;
+        }
+
+        var view = views.Exact(call.Now);
+        if (WhyCannotBegin(request, info, view) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+            return;
+        }
+
+        var begun = controller.Begin(GoalOf(request, info, view), call.Events, call.Now);
+        if (begun.Status is OperatorStatus.Running or OperatorStatus.Success)
+            call.Response.Operator = begun.Describe(call.Now);
+        else
+            call.Fail(ErrorType.InvalidValue, $"region {request.RegionId} cannot change now: {begun.Detail}");
+    }
+
+    public void Cancel(CancelOperatorRequest request, PdCall<CancelOperatorResponse> call)
+    {
+        if (operators.End(request.RegionId, OperatorStatus.Cancel, "an administrator has cancelled it", call.Now) is { } ended)
+            call.Response.Operator = ended.Describe(call.Now);
+        else
+            call.Fail(ErrorType.EntryNotFound, $"region {request.RegionId} has no running operator");
+    }
+
+    /// <summary>Begins to spread the regions over the stores. Clients ask for the operators' states with <see cref="Get"/>.</summary>
+    public void Scatter(ScatterRegionRequest request, PdCall<ScatterRegionResponse> call)
+    {
+#pragma warning disable CS0612 // Old clients name one region here.
+        IReadOnlyList<ulong> ids = request.RegionsId.Count > 0 ? request.RegionsId : [request.RegionId];
+#pragma warning restore CS0612
+        var failed = call.Response.FailedRegionsId;
+        foreach (var id in ids)
+        {
+            if (regions.Find(id) is not { } info)
+            {
+                failed.Add(id);
+                continue;
+            }
+
+            // A region that is changing already, or whose leader is unknown, stays where it is.
+            if (views.Exact(call.Now) is var view && view.IsMovable(info))
+                controller.Begin(_scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region), call.Events, call.Now);
+        }
+
+        if (failed.Count == ids.Count)
+            call.FailNoRegion(ids[0]);
+        call.Response.FinishedPercentage = (ulong)(100 * (ids.Count - failed.Count) / ids.Count);
+    }
+
+    private RegionGoal GoalOf(AddOperatorRequest request, RegionInfo info, ClusterView view)
+    {
+        if (request.Scatter)
+            return _scatterer.Place(view, info, RegionGoal.Admin, OperatorLimit.None);
+        var voters = info.Voters.ToList();
+        return new RegionGoal(request.RegionId, RegionGoal.Admin, "an administrator wants it", OperatorLimit.None)
+        {
+            Leader = request.LeaderStoreId,
+            MergeInto = request.MergeIntoRegionId,
+            Stores = request.ToStoreId != 0 ? [.. voters.Where(id => id != request.FromStoreId), request.ToStoreId] : [],
+            // A merge also moves the learners.
+            Origin = request.MergeIntoRegionId != 0 ? [.. info.Region.Peers.Select(p => p.StoreId)] : voters,
+        };
+    }
+
+    /// <returns>Null if the operator can begin.</returns>
+    private string? WhyCannotBegin(AddOperatorRequest request, RegionInfo info, ClusterView view)
+    {
+        var isTransfer = request.LeaderStoreId != 0;
+        var isMove = request.FromStoreId != 0 || request.ToStoreId != 0;
+        var isMerge = request.MergeIntoRegionId != 0;
+        if (new[] { isTransfer, isMove, request.Scatter, isMerge }.Count(isWanted => isWanted) != 1)
+            return "say what to do: transfer the leader, move a peer, scatter the region, or merge it";
+        if (info.Leader is null)
+            return $"no leader of region {info.Region.Id} has reported since PD started";
+        return isTransfer ? WhyCannotTransfer(info, request.LeaderStoreId, view)
+            : isMove ? WhyCannotMove(info, request.FromStoreId, request.ToStoreId, view)
+            : isMerge ? WhyCannotMerge(info, request.MergeIntoRegionId, view)
+            : null;
+    }
+
+    private static string? WhyCannotTransfer(RegionInfo info, ulong storeId, ClusterView view) =>
+        view.WhyNoLeader(storeId, info) is { Length: > 0 } why ? $"store {storeId} cannot lead region {info.Region.Id}: {why}" : null;
+
+    private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view) =>
+        !info.Voters.Contains(from) ? $"region {info.Region.Id} has no peer on store {from}, or one that is only a learner"
+        : info.Region.Peers.Any(p => p.StoreId == to) ? $"region {info.Region.Id} already has a peer on store {to}"
+        : !view.IsUp(to) ? $"store {to} is not up"
+        : view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full ? full
+        : view.WhyForbidden(to, view.RulesOf(info.Region).Voters) is { Length: > 0 } forbidden ? forbidden
+        : null;
+
+    private string? WhyCannotMerge(RegionInfo info, ulong targetId, ClusterView view)
+    {
+        var refusal = $"region {info.Region.Id} cannot merge into region {targetId}";
+        if (regions.Find(targetId) is not { } target)
+            return $"{refusal}, which doesn't exist";
+        if (MergeChecker.WhyIncompatible(info.Region, target.Region, view) is { } incompatible)
+            return $"{refusal}: {incompatible}";
+        if (view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full)
+            return $"{refusal}: {full}";
+        return view.WhyNotMovable(target) is { Length: > 0 } why ? $"{refusal} while that region is not ready: {why}" : null;
+    }
+}

@@ -1,0 +1,73 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Settings;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>
+/// Walks through all regions, a slice at a time. Finds those that need a repair without waiting for their heartbeats, and small ones that
+/// can merge. Not durable.
+/// </summary>
+internal sealed class Patrol(ClusterViews views, OperatorController controller, MergeChecker merges, PlacementRuleService rules)
+{
+    /// <summary>The number of regions that are checked in one run.</summary>
+    private const int SliceSize = 1024;
+
+    /// <summary>A new round begins at most this often. Regions with a heartbeat are checked then, too.</summary>
+    private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
+
+    /// <summary>The key at which the next slice begins; empty between two rounds.</summary>
+    private ByteString _nextKey = ByteString.Empty;
+
+    private TimeSpan? _roundBegan;
+    private int _incompleteInRound;
+
+    /// <summary>The id of the last region that was found without enough voters; 0 if there was none.</summary>
+    public ulong LastIncompleteRegion { get; private set; }
+
+    /// <summary>The number of regions without enough voters, as of the last complete round.</summary>
+    public int IncompleteRegions { get; private set; }
+
+    /// <summary>Makes the next run begin a new round, because stores or settings have changed.</summary>
+    public void Restart()
+    {
+        (_nextKey, _roundBegan) = (ByteString.Empty, null);
+        views.ForgetWellPlaced();
+    }
+
+    public void Run(List<IMessage> events, TimeSpan now)
+    {
+        var view = views.Cached(now);
+        if (_nextKey.IsEmpty)
+        {
+            if (now - _roundBegan < _interval)
+                return;
+            (_roundBegan, _incompleteInRound) = (now, 0);
+            views.ForgetWellPlaced();
+            merges.ForgetExpired(view);
+        }
+
+        var slice = view.Regions.Scan(_nextKey, ByteString.Empty, SliceSize);
+        _nextKey = slice.Count < SliceSize ? ByteString.Empty : slice[^1].Region.EndKey;
+        var repairs = new ReplicaChecker(view);
+        foreach (var info in slice)
+        {
+            if (rules.LacksVoters(info))
+            {
+                LastIncompleteRegion = info.Region.Id;
+                _incompleteInRound++;
+            }
+
+            if (info.Leader is null || !view.Stores.IsHeard(info.Leader.StoreId, now) || view.Operators.Find(info.Region.Id) is not null)
+                continue;
+            if (repairs.Check(info) is not null)
+                controller.PushNextStep(info, events, now);
+            else if (view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit && merges.Check(info, view).Goal is { } goal)
+                controller.Begin(goal, events, now);
+        }
+
+        if (_nextKey.IsEmpty)
+            IncompleteRegions = _incompleteInRound;
+    }
+}

@@ -1,0 +1,57 @@
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>Reports whether the regions have the replicas that they should, and warns if the loss of one node would do harm.</summary>
+internal sealed class ReplicationMonitor(
+    ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, ReplicaCount replicas, PlacementRuleService rules,
+    Patrol patrol, OperatorController controller)
+{
+    /// <summary>The number of regions that are searched for one that lacks a replica.</summary>
+    private const int MaxExamined = 4096;
+
+    public Replication StatusAt(TimeSpan now)
+    {
+        var incomplete = rules.AreVoterCountsEqual ? regions.CountWithFewerVoters(replicas.Current) : patrol.IncompleteRegions;
+        var status = new Replication
+        {
+            Replicas = replicas.Current,
+            Regions = (uint)regions.Count,
+            Incomplete = (uint)incomplete,
+            WaitsFor = incomplete > 0 && FindIncomplete() is { } region ? controller.WhyRepairWaits(region, now) : "",
+        };
+        status.Warnings.AddRange(Warnings(status));
+        return status;
+    }
+
+    /// <summary>Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none lately.</summary>
+    private RegionInfo? FindIncomplete() => new[] { regions.Find(patrol.LastIncompleteRegion) }.Concat(regions.All.Take(MaxExamined))
+        .FirstOrDefault(r => r is not null && rules.LacksVoters(r));
+
+    private IEnumerable<string> Warnings(Replication status)
+    {
+        const int safe = ReplicaCount.Safe;
+        var up = stores.All.Count(s => s.State == StoreState.Up);
+        if (status.Incomplete > 0)
+        {
+            yield return $"{status.Incomplete} of {status.Regions} regions have fewer replicas than they should"
+                + (status.WaitsFor.Length > 0 ? $": {status.WaitsFor}" : "");
+        }
+        else if (cluster.IsBootstrapped && status.Replicas < safe && up > status.Replicas)
+        {
+            yield return $"each region has only {ReplicaCount.Describe(status.Replicas)}, though there are {up} stores: "
+                + (status.Replicas == 1 ? "if a store is lost, so is its data" : "a region stops serving if one of its stores is lost")
+                + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} ./tkv ctl region replicate {safe}";
+        }
+
+        if (up > 1 && members.Count <= 1)
+        {
+            yield return $"PD's state is stored on a single node, {members.OwnAddress}: if that node is lost, the cluster is lost. "
+                + "Store it on other nodes, too: AdminApi.AddMemberAsync(ID, HOST:PORT) (docs/operating/operations.md)";
+        }
+    }
+}

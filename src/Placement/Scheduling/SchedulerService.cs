@@ -1,0 +1,49 @@
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Schedulers;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.Scheduling;
+
+/// <summary>Lists, adds, pauses and removes schedulers for administrators.</summary>
+internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable stores, OperatorTable operators)
+{
+    private const ulong MaxPauseMillis = 10ul * 365 * 24 * 3600 * 1000;
+
+    public void List(ListSchedulersRequest request, PdCall<ListSchedulersResponse> call)
+    {
+        call.Response.Names.AddRange(SchedulerTable.Names);
+        call.Response.Schedulers.AddRange(schedulers.All.Select(s => new SchedulerStatus
+        {
+            Scheduler = s.Description,
+            PausedMillis = (ulong)Math.Max(0, s.PausedUntil - call.Wall),
+            RunningOperators = (uint)operators.Running.Count(o => o.Goal.Kind == s.Description.Name),
+            Finding = s.Finding,
+        }));
+    }
+
+    public void Change(ChangeSchedulerRequest request, PdCall<ChangeSchedulerResponse> call)
+    {
+        var active = request.Scheduler is null ? null : schedulers.Find(request.Scheduler);
+        var pauses = request.Change == SchedulerChange.Pause;
+        var why = SchedulerTable.WhyInvalid(request.Scheduler, id => stores.Find(id) is not null)
+            ?? (request.Change != SchedulerChange.Add && active is null ? $"{request.Scheduler!.Name} was not added" : null)
+            ?? (pauses && request.PauseMillis is 0 or > MaxPauseMillis ? "the pause must be between 1 ms and 10 years" : null);
+        if (why is not null)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+            return;
+        }
+
+        var changed = new SchedulerChanged
+        {
+            Scheduler = request.Scheduler,
+            Removed = request.Change == SchedulerChange.Remove,
+            PausedUntil = pauses ? call.Wall + (long)request.PauseMillis : 0,
+        };
+        if (active is null || changed.Removed || active.PausedUntil != changed.PausedUntil)
+            call.Events.Add(changed);
+    }
+}

@@ -1,0 +1,168 @@
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Placement.Stores;
+
+/// <summary>Begins and cancels the removal of stores, follows its progress, and turns a store into a tombstone once it is empty.</summary>
+internal sealed class StoreRemoval(
+    ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, ReplicaCount replicas, PlacementRuleService rules,
+    OperatorController controller)
+{
+    /// <summary>The number of regions that are examined to explain why a removal has to wait.</summary>
+    private const int MaxExamined = 100;
+
+    /// <summary>When each removal began to be watched, and how many regions the store had then. Not durable.</summary>
+    private readonly Dictionary<ulong, (int Regions, TimeSpan At)> _began = [];
+
+    /// <summary>Whether a region has not reported since it was created by a split. It may have a peer on any store.</summary>
+    private bool AreRegionsMissing => cluster.IsBootstrapped && !regions.CoversAllKeys;
+
+    public void Remove(RemoveStoreRequest request, PdCall<RemoveStoreResponse> call)
+    {
+        if (stores.Find(request.StoreId) is not { } store)
+        {
+            call.FailNoStore(request.StoreId);
+            return;
+        }
+
+        if (WhyCannotRemove(store, request.PhysicallyDestroyed, call.Now) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+            return;
+        }
+
+        var removed = store.Clone();
+        (removed.State, removed.NodeState) = (StoreState.Offline, NodeState.Removing);
+        removed.PhysicallyDestroyed |= request.PhysicallyDestroyed;
+        if (!removed.Equals(store))
+            call.Events.Add(new StoreTableChanged { Store = removed });
+    }
+
+    public void Cancel(CancelStoreRemovalRequest request, PdCall<CancelStoreRemovalResponse> call)
+    {
+        if (stores.Find(request.StoreId) is not { } store)
+        {
+            call.FailNoStore(request.StoreId);
+            return;
+        }
+
+        if (StoreTable.IsGone(store))
+        {
+            call.Fail(
+                ErrorType.InvalidValue,
+                $"store {store.Id} cannot come back: it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}");
+            return;
+        }
+
+        var kept = store.Clone();
+        (kept.State, kept.NodeState) = (StoreState.Up, NodeState.Serving);
+        if (!kept.Equals(store))
+            call.Events.Add(new StoreTableChanged { Store = kept });
+    }
+
+    /// <summary>Returns events that turn removed stores into tombstones once they have no peers. Their nodes may then stop.</summary>
+    public IEnumerable<StoreTableChanged> NewTombstones()
+    {
+        var empty = stores.All.Where(s => s.State == StoreState.Offline && regions.PeersOn(s.Id) == 0 && MetaMemberOn(s) is null).ToList();
+        if (empty.Count == 0 || AreRegionsMissing)
+            yield break;
+        foreach (var store in empty)
+        {
+            var tombstone = store.Clone();
+            (tombstone.State, tombstone.NodeState) = (StoreState.Tombstone, NodeState.Removed);
+            yield return new StoreTableChanged { Store = tombstone };
+        }
+    }
+
+    /// <summary>Begins to watch new removals, and forgets those that have ended.</summary>
+    public void Watch(TimeSpan now)
+    {
+        foreach (var id in _began.Keys.Where(id => stores.Find(id) is not { State: StoreState.Offline }))
+            _began.Remove(id);
+        foreach (var store in stores.All.Where(s => s.State == StoreState.Offline))
+            _began.TryAdd(store.Id, (regions.PeersOn(store.Id), now));
+    }
+
+    /// <summary>Returns an estimate from the speed until now; zero if there is none.</summary>
+    public TimeSpan RemainingTime(ulong storeId, TimeSpan now)
+    {
+        var left = regions.PeersOn(storeId);
+        return _began.TryGetValue(storeId, out var began) && began.Regions > left
+            ? (now - began.At) / (began.Regions - left) * left
+            : TimeSpan.Zero;
+    }
+
+    /// <summary>Returns why the store's removal has to wait, such as the first obstacle of some of its regions; empty if it doesn't.</summary>
+    public string WhyWaits(Store store, TimeSpan now)
+    {
+        foreach (var info in regions.On(store.Id).Peers.All.Take(MaxExamined).Select(id => regions.Find(id)!))
+        {
+            if (controller.WhyRepairWaits(info, now) is { Length: > 0 } waits)
+                return waits;
+        }
+
+        if (regions.PeersOn(store.Id) > 0)
+            return "";
+        if (AreRegionsMissing)
+            return "some regions have not reported since they were split, and may have a peer on this store";
+        return MetaMemberOn(store) is { } member
+            ? $"its node is member {member} of the meta group: first use "
+                + $"AdminApi.ReplaceMemberAsync({member}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member})"
+            : "";
+    }
+
+    /// <returns>Null if the store can be removed.</returns>
+    private string? WhyCannotRemove(Store store, bool isDestroyed, TimeSpan now)
+    {
+        if (store.State == StoreState.Tombstone)
+            return $"store {store.Id} has been removed already";
+        var others = stores.All.Count(s => s.Id != store.Id && s.State == StoreState.Up);
+        if (others == 0)
+            return $"store {store.Id} cannot be removed: no other store would be left that its regions could move to";
+        var isAlive = stores.IsHeard(store.Id, now);
+        if (isAlive && isDestroyed)
+        {
+            return $"store {store.Id} is alive: its last heartbeat came {stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "
+                + "Stop it first, or remove it without physicallyDestroyed, so that its regions move to other stores";
+        }
+
+        if (isAlive && cluster.IsBootstrapped && others < replicas.Current)
+        {
+            return $"store {store.Id} cannot be removed: {ReplicaCount.Describe(replicas.Current)} need as many stores, "
+                + $"and only {others} would be left. Add one first";
+        }
+
+        if (isAlive && rules.WhyStoreIsNeeded(store.Id) is { } needed)
+            return $"store {store.Id} cannot be removed: without it, {needed}";
+        if (isDestroyed && FindRegionLosingMajority(store.Id) is { } region)
+        {
+            return $"without store {store.Id}, region {region.Id} would lose the majority of its voters for good. "
+                + $"If the store is only unreachable, start it again. If it is destroyed, too, use "
+                + $"AdminApi.RecoverRegionsAsync([{store.Id}], isConfirmed: true)";
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Returns a region that would lose its majority for good if the store were destroyed; null if there is none. Only stores that may
+    /// come back count towards the majority.
+    /// </summary>
+    private Region? FindRegionLosingMajority(ulong storeId) => regions.On(storeId).Peers.All.Select(id => regions.Find(id)!.Region)
+        .FirstOrDefault(r => r.Peers.Any(p => p.StoreId == storeId && p.Role != PeerRole.Learner)
+            && !r.IsMajority(p => p.StoreId != storeId && stores.Find(p.StoreId) is { } s && !StoreTable.IsGone(s)));
+
+    /// <summary>
+    /// Returns the id of the meta group's member on the store's node; null if there is none. Such a store must not become a tombstone: its
+    /// node would stop, and the member's directory would be deleted with the store's. After a few such losses PD would never have a
+    /// majority again. A store that is already destroyed has nothing left to lose.
+    /// </summary>
+    private ulong? MetaMemberOn(Store store) => store.PhysicallyDestroyed ? null : members.IdAt(store.Address);
+}
