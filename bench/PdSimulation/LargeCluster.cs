@@ -457,7 +457,7 @@ internal sealed class LargeCluster
         var decision = _pd.Process(received, Now, wall: (long)Now.TotalMilliseconds)!.Value;
         Persist(decision.Events);
         if (decision.Events.Count > 0)
-            _pd.ObserveLeaders();
+            _pd.ApplyPendingHeartbeats();
         var pushes = _pd.TakePushes();
         var decided = _options.CpuTime();
         _ = decision.Answer.ToByteArray();

@@ -30,9 +30,9 @@ internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint 
     /// <summary>The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.</summary>
     public IReadOnlyList<string> Schedulers { get; init; } = [];
 
-    /// <summary>Whether regions are split so that the raw keys and the transactional keys of each keyspace have regions of their own.</summary>
+    /// <summary>Whether the raw keys and the transactional keys of each keyspace get regions of their own.</summary>
     public bool SplitsKeyspaces { get; init; }
 
-    /// <summary>The garbage collection policy. Null: PD doesn't run garbage collection, and an external tool has to advance the safe point.</summary>
+    /// <summary>The garbage collection policy. Null: PD collects nothing, and an external tool has to advance the safe point.</summary>
     public GcPolicy? Gc { get; init; }
 }

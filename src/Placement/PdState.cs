@@ -198,7 +198,7 @@ internal sealed class PdState
             : [.. founding, _incarnations.Start()];
 
     /// <summary>Makes PD refuse requests with this reason until it serves. Callers retry.</summary>
-    public void Wait(string why) => _incarnations.WhyNotServing = why;
+    public void RefuseRequests(string why) => _incarnations.WhyNotServing = why;
 
     /// <summary>Makes PD refuse all further requests, and returns the incarnation's last event.</summary>
     public IMessage Release() => _incarnations.Release();
@@ -214,7 +214,7 @@ internal sealed class PdState
             _coordinator.NoteTime(now);
         return command switch
         {
-            BeginGc => _gc.BeginRun(_stores.TimeSinceBegin(now), wall),
+            BeginGc => _gc.BeginRun(_stores.Uptime(now), wall),
             GcEnded ended => _gc.EndRun(ended),
             _ => _handlers.GetValueOrDefault(command.GetType())?.Invoke(command, now, wall),
         };
@@ -250,8 +250,8 @@ internal sealed class PdState
         return null;
     }
 
-    /// <inheritdoc cref="RegionTracker.ObserveLeaders"/>
-    public void ObserveLeaders() => _tracker.ObserveLeaders();
+    /// <inheritdoc cref="RegionTracker.ApplyPendingHeartbeats"/>
+    public void ApplyPendingHeartbeats() => _tracker.ApplyPendingHeartbeats();
 
     /// <inheritdoc cref="StoreRegistry.StoreAnswered"/>
     public void StoreAnswered(ulong storeId, string address, TimeSpan now) => _registry.StoreAnswered(storeId, address, now);
@@ -259,7 +259,7 @@ internal sealed class PdState
     // ---- Timestamps
 
     /// <returns>The error response; null if the request is valid and <see cref="TimestampOracle{TCaller}"/> has to answer it.</returns>
-    public TsoResponse? Refuse(TsoRequest request)
+    public TsoResponse? CheckTimestampRequest(TsoRequest request)
     {
         var error = CheckHeader(request.Header, Needs.ClusterId);
         if (error is null && request.Count is 0 or > (uint)TimestampLayout.LogicalCount)

@@ -58,7 +58,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     public long TimeAt(TimeSpan now, long wall)
     {
         var monotonic = (long)now.TotalMilliseconds;
-        _offset = Math.Max(_offset, Math.Max(Sane(wall), TimestampLayout.Physical(_next) - _window) - monotonic);
+        _offset = Math.Max(_offset, Math.Max(Clamp(wall), TimestampLayout.Physical(_next) - _window) - monotonic);
         return monotonic + _offset;
     }
 
@@ -77,7 +77,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <summary>Makes all further timestamps higher than <paramref name="timestamp"/>, which may be beyond the window.</summary>
-    public void Pass(long timestamp) => _next = Math.Max(_next, timestamp + 1);
+    public void SkipPast(long timestamp) => _next = Math.Max(_next, timestamp + 1);
 
     /// <summary>Stops issuing timestamps. Must be called before the incarnation's release is sent.</summary>
     /// <returns>The callers whose requests are dropped.</returns>
@@ -177,5 +177,5 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
         return first + count <= TimestampLayout.Compose(_windowEnd, 0) ? first : null;
     }
 
-    private static long Sane(long wall) => Math.Clamp(wall, 0, TimestampLayout.PhysicalCount / 2);
+    private static long Clamp(long wall) => Math.Clamp(wall, 0, TimestampLayout.PhysicalCount / 2);
 }

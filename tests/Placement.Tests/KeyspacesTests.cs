@@ -175,7 +175,7 @@ public sealed class KeyspacesTests
             Peers = { new Peer { Id = id + 1, StoreId = 1 } },
         };
         Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0], Term = 6, ApproximateSize = size });
-        _pd.ObserveLeaders();
+        _pd.ApplyPendingHeartbeats();
     }
 
     private string[] SplitKeys(Region region)

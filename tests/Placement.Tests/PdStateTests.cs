@@ -31,7 +31,7 @@ public sealed class PdStateTests
     {
         var decision = _pd.Process(request, default, wall: 0)!.Value;
         Persist(decision.Events);
-        _pd.ObserveLeaders();
+        _pd.ApplyPendingHeartbeats();
         return Assert.IsType<T>(decision.Answer);
     }
 

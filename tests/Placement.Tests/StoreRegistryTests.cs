@@ -447,9 +447,9 @@ public sealed class StoreRegistryTests
     private T Ask<T>(object request)
     {
         var decision = _pd.Process(request, _now, wall: 0)!.Value;
-        _asked = decision.StoreToAsk ?? _asked;
+        _asked = decision.StoreToProbe ?? _asked;
         Persist(decision.Events);
-        _pd.ObserveLeaders();
+        _pd.ApplyPendingHeartbeats();
         return Assert.IsType<T>(decision.Answer);
     }
 

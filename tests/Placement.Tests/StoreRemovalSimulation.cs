@@ -392,7 +392,7 @@ internal sealed class StoreRemovalSimulation
     {
         var decision = _pd.Process(request, Now, wall: 0)!.Value;
         Persist(decision.Events);
-        _pd.ObserveLeaders();
+        _pd.ApplyPendingHeartbeats();
         return Assert.IsType<T>(decision.Answer);
     }
 

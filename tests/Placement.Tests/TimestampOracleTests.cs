@@ -180,12 +180,12 @@ public sealed class TimestampOracleTests
     public void Timestamps_continue_above_the_timestamp_given_to_Pass()
     {
         Serve();
-        _oracle.Pass(TimestampLayout.Compose(Epoch + 2000, 7));
+        _oracle.SkipPast(TimestampLayout.Compose(Epoch + 2000, 7));
         Assert.Equal("a=2000.8", Ask("a"));
-        _oracle.Pass(TimestampLayout.Compose(Epoch + 1000, 0));
+        _oracle.SkipPast(TimestampLayout.Compose(Epoch + 1000, 0));
         Assert.Equal("b=2000.9", Ask("b"));
         // No timestamp in that range is issued before a window is durable.
-        _oracle.Pass(TimestampLayout.Compose(Epoch + 3_600_000, 0));
+        _oracle.SkipPast(TimestampLayout.Compose(Epoch + 3_600_000, 0));
         Assert.Equal("", Ask("c"));
         Assert.Equal(3_600_100, Extend());
         _oracle.WindowExtended();

@@ -171,7 +171,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
         var why = $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, but this meta group has no state of that "
             + "cluster's PD: check tikv.meta.members";
-        _state.Wait(why);
+        _state.RefuseRequests(why);
         _log.PdCannotStart(why);
     }
 
@@ -257,19 +257,19 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     private void Answer(PdDecision decision)
     {
-        if (decision.Rest is { } rest)
+        if (decision.Continuation is { } rest)
         {
             Self.Forward(new Continue(rest));
             return;
         }
 
-        if (decision.StoreToAsk is { } address)
+        if (decision.StoreToProbe is { } address)
             Context.ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName)).Tell(new StoreStatisticsRequest(), Self);
         var sender = Sender;
         PersistThen(decision.Events, () =>
         {
             if (decision.Events.Count > 0)
-                _state.ObserveLeaders();
+                _state.ApplyPendingHeartbeats();
             sender.Tell(decision.Answer);
             foreach (var call in decision.Calls)
                 Context.ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName)).Tell(call.Message, Self);
@@ -380,7 +380,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     private void TakeTimestamps(TsoRequest request, TimestampCaller asker)
     {
-        if (_state.Refuse(request) is { } refusal)
+        if (_state.CheckTimestampRequest(request) is { } refusal)
         {
             asker.Tell(refusal);
             return;
@@ -400,7 +400,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void IssueTimestamps()
     {
         // The safe point can be ahead of the timestamps, for example if a clock that was ahead advanced it.
-        _timestamps.Pass((long)_state.TxnSafePoint);
+        _timestamps.SkipPast((long)_state.TxnSafePoint);
         WarnIfClockIsBehind();
         _timestamps.Prepare(_clock.Now, _clock.UnixMilliseconds);
         foreach (var answer in _timestamps.TakeAnswers(_clock.Now))

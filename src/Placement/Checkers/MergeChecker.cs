@@ -58,7 +58,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             info.Region.Id, Name, $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB", OperatorLimit.Merge)
         {
             MergeInto = target.Region.Id,
-            Origin = [.. info.Region.Peers.Select(p => p.StoreId)],
+            OriginalStores = [.. info.Region.Peers.Select(p => p.StoreId)],
         };
         return new Proposal(goal, $"the region merges into region {target.Region.Id}, if no other regions come first");
     }
@@ -73,7 +73,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             return "the region is not small: it has more than max-merge-region-size or max-merge-region-keys";
         if (config.MergeScheduleLimit == 0)
             return "PD merges no regions, because merge-schedule-limit is 0";
-        if (view.Stores.TimeSinceBegin(view.Now) < config.SplitMergeInterval)
+        if (view.Stores.Uptime(view.Now) < config.SplitMergeInterval)
             return "PD merges no regions until it has run for split-merge-interval, because it does not know earlier splits";
         return WhyNotReady(info, view) is { Length: > 0 } why ? $"the region does not merge: {why}" : "";
     }
@@ -91,7 +91,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     /// <param name="border">The region key at which the two regions meet.</param>
     private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString border, ClusterView view) =>
         target is null ? "there is no region"
-        : view.IsBorder(border) ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
+        : view.IsBorder(border)
+            ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
         : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
             ? $"with region {target.Region.Id} it would soon be split again"
         : WhyNotReady(target, view) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"

@@ -23,7 +23,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     {
         var region = info.Region;
         var rules = view.RulesOf(region);
-        if (IsFine(region, rules) || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (IsHealthy(region, rules) || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
             return null;
         var learners = view.WantedLearners(info);
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order().ToList();
@@ -34,53 +34,58 @@ internal sealed class ReplicaChecker(ClusterView view)
     private RegionGoal? CheckVoters(RegionInfo info, RegionRules rules, List<ulong> voters, List<ulong> learners)
     {
         var region = info.Region;
-        var staying = voters.Where(id => !MustBeLeft(id) && view.Stores.Satisfies(id, rules.Voters)).ToList();
+        var staying = voters.Where(id => !MustEvacuate(id) && view.Stores.Satisfies(id, rules.Voters)).ToList();
         var needed = view.WantedVoters(rules) is > 0 and var wanted ? wanted : voters.Count;
         if (staying.Count < needed)
-            return Fill(info, rules.Voters, voters, staying, needed, learners);
+            return AddVoters(info, rules.Voters, voters, staying, needed, learners);
         if (staying.Count < voters.Count)
             return Goal(region, KindOf(voters), "enough other stores have a voter", staying) with { IsUrgent = true };
-        if (region.Peers.Any(p => p.Role == PeerRole.Learner && !learners.Contains(p.StoreId) && (view.Config.RemoveExtraReplica || MustBeLeft(p.StoreId))))
+        if (region.Peers.Any(p => p.Role == PeerRole.Learner && !learners.Contains(p.StoreId)
+            && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId))))
+        {
             return Goal(region, RemoveExtra, "the region does not need its learner", staying);
+        }
+
         if (staying.Count > needed && view.Config.RemoveExtraReplica)
-            return Shrink(info, staying, needed);
+            return RemoveVoter(info, staying, needed);
         if (learners.Count < ClusterView.WantedLearners(rules))
             return AddLearner(info, rules, staying, learners);
         return staying.Count == needed && view.Config.LocationLabels.Count > 0 ? Spread(info, rules.Voters, staying) : null;
     }
 
     /// <summary>Recognizes most regions that need no repair. This is cheap, because it runs for each heartbeat.</summary>
-    private bool IsFine(Region region, RegionRules rules)
+    private bool IsHealthy(Region region, RegionRules rules)
     {
         if (!rules.AreDefault || (view.Config.MaxReplicas != 0 && view.Config.MaxReplicas != region.Peers.Count) || view.Config.LocationLabels.Count > 0)
             return false;
         foreach (var peer in region.Peers)
         {
-            if (peer.Role != PeerRole.Voter || MustBeLeft(peer.StoreId))
+            if (peer.Role != PeerRole.Voter || MustEvacuate(peer.StoreId))
                 return false;
         }
 
         return true;
     }
 
-    private bool MustBeLeft(ulong storeId) => view.Stores.MustBeLeft(storeId, view.Now);
+    private bool MustEvacuate(ulong storeId) => view.Stores.MustEvacuate(storeId, view.Now);
 
     private string KindOf(List<ulong> leaving) =>
-        leaving.Exists(view.Stores.IsRemoved) ? ReplaceRemoved : leaving.Exists(MustBeLeft) ? ReplaceDown : ReplaceMisplaced;
+        leaving.Exists(view.Stores.IsRemoved) ? ReplaceRemoved : leaving.Exists(MustEvacuate) ? ReplaceDown : ReplaceMisplaced;
 
     private static RegionGoal Goal(Region region, string kind, string reason, IReadOnlyList<ulong> stores) =>
         new(region.Id, kind, reason, OperatorLimit.Replica) { Stores = stores, IsRepair = true };
 
-    private RegionGoal Fill(RegionInfo info, PlacementRule? rule, List<ulong> voters, List<ulong> staying, int needed, List<ulong> wantedLearners)
+    private RegionGoal AddVoters(
+        RegionInfo info, PlacementRule? rule, List<ulong> voters, List<ulong> staying, int needed, List<ulong> wantedLearners)
     {
         var region = info.Region;
         var chosen = new List<ulong>(staying);
         var learners = region.Peers
             .Where(p => p.Role == PeerRole.Learner && !wantedLearners.Contains(p.StoreId))
-            .Where(p => !MustBeLeft(p.StoreId) && view.Stores.Satisfies(p.StoreId, rule))
+            .Where(p => !MustEvacuate(p.StoreId) && view.Stores.Satisfies(p.StoreId, rule))
             .OrderBy(p => !view.IsUp(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId).ToList();
         chosen.AddRange(learners.Where(view.IsUp).Take(needed - chosen.Count));
-        while (chosen.Count < needed && Best(info, chosen, rule) is { } best)
+        while (chosen.Count < needed && BestStore(info, chosen, rule) is { } best)
             chosen.Add(best);
         // A learner on a silent store is still better than nothing.
         chosen.AddRange(learners.Where(id => !chosen.Contains(id)).Take(needed - chosen.Count));
@@ -90,14 +95,14 @@ internal sealed class ReplicaChecker(ClusterView view)
         var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, rule);
         var leaving = voters.Except(staying).ToList();
         // Voters that can't be replaced yet stay, at first those that are alive.
-        chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsHeard(id, view.Now)).Take(needed - chosen.Count));
+        chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsAlive(id, view.Now)).Take(needed - chosen.Count));
         var goal = leaving.Count == 0
             ? Goal(region, AddReplica, $"it has {staying.Count} of {needed} voters", chosen)
-            : Goal(region, KindOf(leaving), WhyLeave(leaving.Find(MustBeLeft) is not 0 and var lost ? lost : leaving[0], rule), chosen);
+            : Goal(region, KindOf(leaving), WhyLeave(leaving.Find(MustEvacuate) is not 0 and var lost ? lost : leaving[0], rule), chosen);
         // A voter on a store that its rule doesn't allow is as good as any other until it has moved.
-        return voters.Count < needed || leaving.Exists(MustBeLeft)
-            ? goal with { IsUrgent = true, Waits = waits }
-            : goal with { IsRepair = false, Origin = voters, Waits = waits };
+        return voters.Count < needed || leaving.Exists(MustEvacuate)
+            ? goal with { IsUrgent = true, WaitReason = waits }
+            : goal with { IsRepair = false, OriginalStores = voters, WaitReason = waits };
     }
 
     /// <summary>Returns why no store can take a new peer of the region, and the way out.</summary>
@@ -110,7 +115,7 @@ internal sealed class ReplicaChecker(ClusterView view)
 
     private string WhyLeave(ulong storeId, PlacementRule? rule) =>
         view.Stores.IsRemoved(storeId) ? $"store {storeId} is being removed"
-        : MustBeLeft(storeId) ? $"store {storeId} is down"
+        : MustEvacuate(storeId) ? $"store {storeId} is down"
         : $"it has a replica on store {storeId}, but {view.WhyForbidden(storeId, rule)}";
 
     /// <summary>
@@ -122,17 +127,17 @@ internal sealed class ReplicaChecker(ClusterView view)
         var rule = rules.Learners!;
         var goal = Goal(
             info.Region, AddReplica, $"it has {learners.Count} of {ClusterView.WantedLearners(rules)} learners by placement rule {rule.Id}", staying);
-        if (Best(info, learners, rule) is { } best)
+        if (BestStore(info, learners, rule) is { } best)
             return goal with { Learners = [.. learners, best] };
         foreach (var id in staying.Where(id => view.Stores.Satisfies(id, rule)))
         {
             var others = staying.Where(s => s != id).ToList();
-            // This goal must not be determined anew for each step: once the other store has a learner, Best no longer returns it.
-            if (Best(info, others, rules.Voters) is { } other)
-                return goal with { Stores = [.. others, other], Learners = [.. learners, id], Origin = staying, IsRepair = false };
+            // This goal must not be determined anew for each step: once the other store has a learner, BestStore no longer returns it.
+            if (BestStore(info, others, rules.Voters) is { } other)
+                return goal with { Stores = [.. others, other], Learners = [.. learners, id], OriginalStores = staying, IsRepair = false };
         }
 
-        return goal with { Waits = WhyNoStore(info.Region, rule) };
+        return goal with { WaitReason = WhyNoStore(info.Region, rule) };
     }
 
     /// <summary>Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space left, is a last resort.</summary>
@@ -140,13 +145,13 @@ internal sealed class ReplicaChecker(ClusterView view)
     {
         var isPlanned = view.Operators.Find(info.Region.Id)?.Goal.Stores.Contains(storeId) == true;
         return (
-            -view.Distance(storeId, others), !isPlanned, view.WhyNoPeers(storeId).Length > 0, view.WhyNotNow(storeId, info.BalancedSize).Length > 0,
-            isPlanned ? 0 : view.RegionScore(storeId), storeId);
+            -view.Distance(storeId, others), !isPlanned, view.WhyTakesNoPeers(storeId).Length > 0,
+            view.WhyThrottled(storeId, info.BalancedSize).Length > 0, isPlanned ? 0 : view.RegionScore(storeId), storeId);
     }
 
     /// <summary>Returns the best store for a new peer that its rule allows; null if there is none.</summary>
     /// <param name="others">The stores of the other peers with the same role.</param>
-    private ulong? Best(RegionInfo info, List<ulong> others, PlacementRule? rule)
+    private ulong? BestStore(RegionInfo info, List<ulong> others, PlacementRule? rule)
     {
         var candidates = view.UpStores
             .Where(id => info.Region.Peers.All(p => p.StoreId != id) && !others.Contains(id) && !view.IsFull(id) && !view.SharesIsolation(id, others)
@@ -159,7 +164,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// Returns the goal without one voter. A voter that doesn't respond or has not caught up goes first. If all are healthy, it is the one closest to the
     /// others, and among equals the one on the fullest store.
     /// </summary>
-    private RegionGoal Shrink(RegionInfo info, List<ulong> staying, int needed)
+    private RegionGoal RemoveVoter(RegionInfo info, List<ulong> staying, int needed)
     {
         var dropped = staying.Where(id => id != info.Leader?.StoreId)
             .MinBy(id => (view.IsUp(id) && !IsPending(info, id), view.Distance(id, staying.Where(s => s != id)), -view.RegionScore(id), id));
@@ -176,12 +181,12 @@ internal sealed class ReplicaChecker(ClusterView view)
         foreach (var id in staying.OrderBy(id => view.Distance(id, staying.Where(s => s != id))))
         {
             var others = staying.Where(s => s != id).ToList();
-            if (Best(info, others, rule) is { } better && view.Distance(better, others) > view.Distance(id, others)
-                && view.WhyNoPeers(better).Length == 0)
+            if (BestStore(info, others, rule) is { } better && view.Distance(better, others) > view.Distance(id, others)
+                && view.WhyTakesNoPeers(better).Length == 0)
             {
-                // This goal must not be determined anew for each step: once the better store has a learner, Best no longer returns it.
+                // This goal must not be determined anew for each step: once the better store has a learner, BestStore no longer returns it.
                 var goal = Goal(info.Region, ImproveLocation, $"store {better} is farther from its other stores than store {id}", [.. others, better]);
-                return goal with { IsRepair = false, Origin = staying };
+                return goal with { IsRepair = false, OriginalStores = staying };
             }
         }
 

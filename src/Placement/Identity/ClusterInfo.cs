@@ -6,7 +6,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Identity;
 
-/// <summary>The facts that are decided once in a cluster's life: its id, its API mode, its first region, and the kind of its keys.</summary>
+/// <summary>The facts decided once in a cluster's life: its id, its API mode, its first region, and the kind of its keys.</summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is founded.</param>
 /// <param name="clientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
 internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl)

@@ -41,7 +41,7 @@ internal sealed class KeyspaceService(ClusterInfo cluster, KeyspaceTable keyspac
             var mode = cluster.ApiVersion.ToString().ToLowerInvariant();
             call.Fail(ErrorType.InvalidValue, $"keyspaces need API mode v2, but the cluster has API mode {mode}");
         }
-        else if (KeyspaceTable.WhyNoName(request.Name) is { } why)
+        else if (KeyspaceTable.WhyInvalidName(request.Name) is { } why)
         {
             call.Fail(ErrorType.InvalidValue, why);
         }

@@ -101,21 +101,21 @@ internal sealed class ClusterView(
     // ---- Whether a store can get peers and leaders
 
     /// <summary>Returns why the store can't get a new peer in order to balance the cluster; empty if it can.</summary>
-    public string WhyNoPeer(ulong storeId, Region region, ulong size) =>
+    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size) =>
         region.Peers.Any(p => p.StoreId == storeId) ? "it has a peer of the region"
         : WhyForbidden(storeId, placement.Of(region).Voters) is { Length: > 0 } forbidden ? forbidden
-        : WhyNoPeers(storeId) is { Length: > 0 } why ? why
-        : WhyNotNow(storeId, size);
+        : WhyTakesNoPeers(storeId) is { Length: > 0 } why ? why
+        : WhyThrottled(storeId, size);
 
     /// <summary>Returns why the store gets no new peers at all in order to balance the cluster; empty if it does.</summary>
-    public string WhyNoPeers(ulong storeId) =>
+    public string WhyTakesNoPeers(ulong storeId) =>
         !IsUp(storeId) ? "it is not up"
         : stores.PolicyOf(storeId).RegionWeight <= 0 ? "its region weight is 0"
         : IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio ? $"only {FreeRatio(storeId):P0} of its disk is available"
         : "";
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
-    public string WhyNotNow(ulong storeId, ulong size) => limits.Allows(storeId, LimitOf(storeId), size, now)
+    public string WhyThrottled(ulong storeId, ulong size) => limits.Allows(storeId, LimitOf(storeId), size, now)
         ? ""
         : $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
 
@@ -139,7 +139,7 @@ internal sealed class ClusterView(
         stores.StatsOf(storeId) is { Capacity: > 0 } stats ? (double)stats.Available / stats.Capacity : 1;
 
     /// <summary>Returns why the store can't lead the region; empty if it can.</summary>
-    public string WhyNoLeader(ulong storeId, RegionInfo info) =>
+    public string WhyCannotLead(ulong storeId, RegionInfo info) =>
         !IsUp(storeId) ? "it is not up"
         : info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer ? "it has no voter of the region"
         : info.Pending.Any(p => p.Id == peer.Id) ? "its peer has not caught up"
@@ -153,12 +153,12 @@ internal sealed class ClusterView(
     public bool IsMovable(RegionInfo info) => WhyNotMovable(info).Length == 0;
 
     public string WhyNotMovable(RegionInfo info) =>
-        info.Leader is not { } leader || !Stores.IsHeard(leader.StoreId, Now) ? "its leader has not reported"
+        info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now) ? "its leader has not reported"
         : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
         : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge ? $"region {merge.Goal.RegionId} merges into it"
         : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
         : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others && others != WantedLearners(info).Count ? "its peers are changing"
-        : info.Region.Peers.FirstOrDefault(p => Stores.MustBeLeft(p.StoreId, Now)) is { } left ? $"it has to leave store {left.StoreId}"
+        : info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left ? $"it has to leave store {left.StoreId}"
         : "";
 
     public RegionRules RulesOf(Region region) => placement.Of(region);
@@ -184,13 +184,13 @@ internal sealed class ClusterView(
         return
         [
             .. info.Region.Peers
-                .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustBeLeft(p.StoreId, now)
+                .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustEvacuate(p.StoreId, now)
                     && stores.Satisfies(p.StoreId, rules.Learners))
                 .OrderBy(p => IsLeaving(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId).Take(WantedLearners(rules)),
         ];
 
         // A voter that moves to another store becomes a learner before it is removed.
-        bool IsLeaving(ulong storeId) => goal is not null && goal.Origin.Contains(storeId) && !goal.Learners.Contains(storeId);
+        bool IsLeaving(ulong storeId) => goal is not null && goal.OriginalStores.Contains(storeId) && !goal.Learners.Contains(storeId);
     }
 
     /// <summary>Returns why the rule keeps replicas off the store; empty if it allows them.</summary>

@@ -39,7 +39,7 @@ internal sealed class ExpectedChanges
     /// <summary>A voter that leaves becomes a learner first. Other learners may stay, by a placement rule.</summary>
     private static bool Leaves(Peer peer, RegionGoal goal) =>
         !goal.Stores.Contains(peer.StoreId) && !goal.Learners.Contains(peer.StoreId)
-        && (peer.Role != PeerRole.Learner || goal.Origin.Contains(peer.StoreId));
+        && (peer.Role != PeerRole.Learner || goal.OriginalStores.Contains(peer.StoreId));
 
     private void Change(ulong storeId, double leaders = 0, double peers = 0, double size = 0)
     {

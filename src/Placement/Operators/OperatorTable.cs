@@ -24,7 +24,7 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     public ulong CountedStore { get; set; }
 
     /// <summary>The version of the region's epoch when it was first told to merge; 0 before that.</summary>
-    public ulong MergedFrom { get; set; }
+    public ulong MergeStartVersion { get; set; }
 
     public OperatorStatus Status { get; set; } = OperatorStatus.Running;
 
@@ -34,7 +34,7 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     public string Detail { get; set; } = "";
 
     /// <summary>Returns whether the operator has taken too long. Repairs may take any time while the region's leader reports.</summary>
-    public bool IsLate(TimeSpan now) =>
+    public bool HasTimedOut(TimeSpan now) =>
         now - SeenAt > _silenceLimit || (!Goal.IsRepair && now - Began > (Goal.Stores.Count == 0 && Goal.MergeInto == 0 ? _leaderTime : _peerTime));
 
     /// <summary>Whether the operator counts towards the limit of its kind.</summary>
@@ -43,8 +43,8 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     /// <summary>Whether a repair takes so long that its new store may have a fault.</summary>
     public bool IsStuck(TimeSpan now) => Goal.IsRepair && now - Began > _peerTime;
 
-    /// <inheritdoc cref="OperatorTable.Ignore"/>
-    public void Ignore(TimeSpan time) => (Began, SeenAt) = (Began + time, SeenAt + time);
+    /// <inheritdoc cref="OperatorTable.SkipSuspension"/>
+    public void SkipSuspension(TimeSpan time) => (Began, SeenAt) = (Began + time, SeenAt + time);
 
     public Operator Describe(TimeSpan now) => new()
     {
@@ -128,10 +128,10 @@ internal sealed class OperatorTable
     }
 
     /// <summary>Ignores a time in which PD itself was not running, so that no operator times out because of it.</summary>
-    public void Ignore(TimeSpan time)
+    public void SkipSuspension(TimeSpan time)
     {
         foreach (var running in _running.Values)
-            running.Ignore(time);
+            running.SkipSuspension(time);
     }
 
     /// <summary>
@@ -143,7 +143,7 @@ internal sealed class OperatorTable
         {
             if (regions.Find(id) is null)
                 End(id, running.Goal.MergeInto != 0 ? OperatorStatus.Success : OperatorStatus.Cancel, "the region no longer exists", now);
-            else if (running.IsLate(now))
+            else if (running.HasTimedOut(now))
                 End(id, OperatorStatus.Timeout, running.Detail.Length > 0 ? running.Detail : "the region's leader has not carried out the step", now);
             else if (running.IsStuck(now))
                 Uncount(running);

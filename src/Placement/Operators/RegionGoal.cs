@@ -34,7 +34,7 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public ulong MergeInto { get; init; }
 
     /// <summary>Stores that had a voter when the goal was set. A learner that remains there is removed.</summary>
-    public IReadOnlyList<ulong> Origin { get; init; } = [];
+    public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
     /// <summary>Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined anew for each step.</summary>
     public bool IsRepair { get; init; }
@@ -43,5 +43,5 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public bool IsUrgent { get; init; }
 
     /// <summary>Why the goal cannot be reached now; empty if it can.</summary>
-    public string Waits { get; init; } = "";
+    public string WaitReason { get; init; } = "";
 }

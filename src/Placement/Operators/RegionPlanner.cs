@@ -9,16 +9,16 @@ namespace TiKvActors.Placement.Operators;
 /// <param name="Waits">Why the region's next step has to wait; empty if it doesn't.</param>
 /// <param name="IsDone">Whether the region has reached its goal.</param>
 internal readonly record struct RegionStep(
-    TransferLeader? Transfer = null, ChangePeerV2? Change = null, Merge? Merge = null, string Waits = "", bool IsDone = false)
+    TransferLeader? Transfer = null, ChangePeerV2? Change = null, Merge? Merge = null, string WaitReason = "", bool IsDone = false)
 {
-    public static RegionStep None { get; } = new(Waits: "");
+    public static RegionStep None { get; } = new(WaitReason: "");
 
-    public static RegionStep Done { get; } = new(Waits: "", IsDone: true);
+    public static RegionStep Done { get; } = new(WaitReason: "", IsDone: true);
 
     public static RegionStep Of(params IEnumerable<(ConfChangeType Type, Peer Peer)> changes) =>
         new(Change: new ChangePeerV2 { Changes = { changes.Select(c => new ChangePeer { ChangeType = c.Type, Peer = c.Peer }) } });
 
-    public static RegionStep Wait(string why) => new(Waits: why);
+    public static RegionStep Wait(string why) => new(WaitReason: why);
 }
 
 /// <summary>
@@ -45,12 +45,13 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         var wanted = goal.Stores.Count > 0 ? goal.Stores : [.. voters.Select(p => p.StoreId)];
         // A dead voter is replaced first, and the leader last.
         var leaving = voters.Where(p => !wanted.Contains(p.StoreId))
-            .OrderBy(p => p.Id == leader.Id).ThenBy(p => stores.IsHeard(p.StoreId, now)).ToList();
+            .OrderBy(p => p.Id == leader.Id).ThenBy(p => stores.IsAlive(p.StoreId, now)).ToList();
         var missing = wanted.Where(id => voters.All(p => p.StoreId != id)).ToList();
         var learners = region.Peers.Where(p => p.Role == PeerRole.Learner).ToList();
         var ready = learners.Find(p => missing.Contains(p.StoreId) && !IsPending(p, pending) && stores.IsUp(p.StoreId, now));
 
-        if ((stores.MustBeLeft(leader.StoreId, now) || (leaving.Exists(p => p.Id == leader.Id) && (missing.Count == 0 || ready is not null)))
+        if ((stores.MustEvacuate(leader.StoreId, now)
+                || (leaving.Exists(p => p.Id == leader.Id) && (missing.Count == 0 || ready is not null)))
             && Successors(region, pending, wanted, goal.Leader, now) is { Count: > 0 } successors)
         {
             return new RegionStep(new TransferLeader { Peer = successors[0], Peers = { successors } });
@@ -100,7 +101,7 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         : RegionStep.Of((ConfChangeType.AddLearnerNode, new Peer { Id = newPeerId(), StoreId = storeId, Role = PeerRole.Learner }));
 
     private bool IsRemovable(Peer learner, RegionGoal goal, TimeSpan now) =>
-        removesExtraReplicas || goal.Origin.Contains(learner.StoreId) || stores.MustBeLeft(learner.StoreId, now);
+        removesExtraReplicas || goal.OriginalStores.Contains(learner.StoreId) || stores.MustEvacuate(learner.StoreId, now);
 
     private RegionStep Transfer(Region region, IReadOnlyCollection<Peer> pending, ulong storeId, TimeSpan now) =>
         region.Peers.FirstOrDefault(p => p.StoreId == storeId) is { } peer && stores.IsUp(storeId, now) && !IsPending(peer, pending)

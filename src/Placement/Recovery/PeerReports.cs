@@ -9,7 +9,7 @@ internal sealed class PeerReports
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(1);
 
     /// <summary>After this time without an answer PD asks again, because the question or an answer may be lost.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>After this time PD gives up a question. A later answer would describe an old state.</summary>
     private static readonly TimeSpan _maxDelay = TimeSpan.FromMinutes(2);
@@ -51,7 +51,7 @@ internal sealed class PeerReports
         var isNew = !_stores.TryGetValue(storeId, out var store);
         if (store is null)
             _stores[storeId] = store = new Reporter();
-        else if (store.IsAnswered ? now - store.AskedAt < _interval : now - store.ActiveAt < _patience)
+        else if (store.IsAnswered ? now - store.AskedAt < _interval : now - store.ActiveAt < _retryInterval)
             return 0;
         if (isNew || store.IsAnswered || store.Arriving.Count > 0 || now - store.AskedAt >= _maxDelay)
         {

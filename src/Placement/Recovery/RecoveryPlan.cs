@@ -24,10 +24,10 @@ internal sealed record RecoveryPlan(
     public static RecoveryPlan Make(IReadOnlyDictionary<ulong, IReadOnlyList<Region>> peers, Func<ulong, bool> isLost)
     {
         var newest = peers.SelectMany(s => s.Value.Where(r => r.Peers.Any(p => p.StoreId == s.Key && p.Role != PeerRole.Learner)))
-            .GroupBy(r => r.Id).Select(same => same.MaxBy(Age)!);
+            .GroupBy(r => r.Id).Select(same => same.MaxBy(EpochOf)!);
         var table = new RegionTable();
         // A peer whose keys belong to a newer region missed a split, a merge or its own removal.
-        foreach (var region in newest.OrderByDescending(Age))
+        foreach (var region in newest.OrderByDescending(EpochOf))
         {
             if (table.Scan(region.StartKey, region.EndKey, limit: 1).Count == 0)
                 table.Put(region);
@@ -64,7 +64,7 @@ internal sealed record RecoveryPlan(
             && (successors[^1].EndKey.IsEmpty || (!region.EndKey.IsEmpty && KeyRanges.Compare(successors[^1].EndKey, region.EndKey) >= 0));
     }
 
-    private static (ulong Version, ulong ConfVer) Age(Region region) => (region.RegionEpoch.Version, region.RegionEpoch.ConfVer);
+    private static (ulong Version, ulong ConfVer) EpochOf(Region region) => (region.RegionEpoch.Version, region.RegionEpoch.ConfVer);
 
     private static IEnumerable<KeyRange> GapsBetween(IReadOnlyList<Region> regions)
     {

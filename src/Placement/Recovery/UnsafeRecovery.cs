@@ -110,7 +110,7 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         {
             if (stores.Find(id) is not { } store)
                 return $"there is no store {id}: AdminApi.ListStoreStatusAsync() shows the stores";
-            if (!StoreTable.IsGone(store) && stores.IsHeard(id, now))
+            if (!StoreTable.IsGone(store) && stores.IsAlive(id, now))
             {
                 return $"store {id} may be alive: PD heard from it, or started, {stores.SilenceOf(id, now).TotalSeconds:0} s ago. "
                     + $"If the store is destroyed, try again when it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
@@ -119,7 +119,7 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
 
         if (survivors.Count == 0)
             return "no store would be left";
-        return survivors.Find(s => !stores.IsHeard(s.Id, now)) is { } silent
+        return survivors.Find(s => !stores.IsAlive(s.Id, now)) is { } silent
             ? $"store {silent.Id} at {silent.Address} is silent, and may have newer data than the others. "
                 + "Start it, or name it, too, if it is destroyed"
             : null;
@@ -176,7 +176,8 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
 
         if (known.Exists(r => r.Region.IsMajority(p => !lost.Contains(p.StoreId))))
             return null;
-        var overlapping = leftovers.Where(l => KeyRanges.Overlaps(l.Region.StartKey, l.Region.EndKey, range.StartKey, range.EndKey)).ToList();
+        var overlapping = leftovers
+            .Where(l => KeyRanges.Overlaps(l.Region.StartKey, l.Region.EndKey, range.StartKey, range.EndKey)).ToList();
         var free = survivors.Where(s => !overlapping.Exists(l => l.StoreId == s.Id)).ToList();
         if (free.Count == 0)
         {

@@ -28,8 +28,8 @@ internal sealed class RegionExplainer(
         answer.Region = inspector.Describe(info, call.Now);
         answer.Findings.Add(ExplainRepair(info, view));
         answer.Findings.Add(new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding });
-        answer.Findings.AddRange(schedulers.All.Where(s => s.Rules is BalanceLeader or BalanceRegion)
-            .Select(s => ExplainBalance(info, view, movesLeader: s.Rules is BalanceLeader)));
+        answer.Findings.AddRange(schedulers.All.Where(s => s.Algorithm is BalanceLeader or BalanceRegion)
+            .Select(s => ExplainBalance(info, view, movesLeader: s.Algorithm is BalanceLeader)));
     }
 
     private RegionFinding ExplainRepair(RegionInfo info, ClusterView view)
@@ -74,7 +74,7 @@ internal sealed class RegionExplainer(
         {
             if (target == source)
                 return $"it has the {(movesLeader ? "leader" : "peer")} that would move";
-            var obstacle = movesLeader ? view.WhyNoLeader(target, info) : BalanceRegion.WhyNotTo(view, info, source, target);
+            var obstacle = movesLeader ? view.WhyCannotLead(target, info) : BalanceRegion.WhyCannotMove(view, info, source, target);
             if (obstacle.Length > 0)
                 return obstacle;
             if (HotRegions.WhyTooBusy(view, info, source, target, areReads: movesLeader) is { Length: > 0 } busy)

@@ -117,7 +117,7 @@ internal sealed class RegionInspector(StoreTable stores, RegionTable regions, Op
             yield return RegionProblem.MissingPeer;
         if (voters > wantedVoters)
             yield return RegionProblem.ExtraPeer;
-        if (peers.Any(p => !stores.IsHeard(p.StoreId, now)))
+        if (peers.Any(p => !stores.IsAlive(p.StoreId, now)))
             yield return RegionProblem.DownPeer;
         if (info.Pending.Count > 0)
             yield return RegionProblem.PendingPeer;
@@ -127,7 +127,7 @@ internal sealed class RegionInspector(StoreTable stores, RegionTable regions, Op
             yield return RegionProblem.MisplacedPeer;
         if (peers.Any(p => stores.IsRemoved(p.StoreId)))
             yield return RegionProblem.RemovingPeer;
-        if (info.Leader is null || !stores.IsHeard(info.Leader.StoreId, now))
+        if (info.Leader is null || !stores.IsAlive(info.Leader.StoreId, now))
             yield return RegionProblem.NoLeader;
         if (info.Statistics.ApproximateSize < RegionTable.SmallestSize)
             yield return RegionProblem.EmptyRegion;

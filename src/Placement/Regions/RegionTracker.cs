@@ -22,7 +22,7 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
     }
 
     /// <summary>Takes over the leaders and sizes from pending heartbeats. Called after the events of an answer are applied.</summary>
-    public void ObserveLeaders()
+    public void ApplyPendingHeartbeats()
     {
         foreach (var report in _pending.Values)
         {
@@ -43,7 +43,7 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
 
         var answer = call.Response;
         (answer.RegionId, answer.RegionEpoch, answer.TargetPeer) = (region.Id, region.RegionEpoch, leader);
-        var (stale, changed, replaced) = regions.Judge(region);
+        var (stale, changed, replaced) = regions.CompareReport(region);
         if (stale)
             return;
         _pending[region.Id] = request;
@@ -53,10 +53,10 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
         var reported = known with { Region = region, Leader = leader, Pending = request.PendingPeers };
         controller.WriteNextStep(reported, answer, call.Events, call.Now);
         if (call.Events.Count == 0)
-            ObserveLeaders();
+            ApplyPendingHeartbeats();
     }
 
-    /// <summary>Handles the heartbeats of regions that haven't changed. Asks for a full one if a region differs from what PD knows.</summary>
+    /// <summary>Handles the heartbeats of unchanged regions. Asks for a full one if a region differs from what PD knows.</summary>
     public void ShortHeartbeats(RegionHeartbeatsRequest request, PdCall<RegionHeartbeatsResponse> call)
     {
         foreach (var heartbeat in request.Heartbeats)
@@ -106,7 +106,7 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
         var change = new RegionTableChanged();
         foreach (var region in request.Regions)
         {
-            var (stale, changed, replaced) = regions.Judge(region);
+            var (stale, changed, replaced) = regions.CompareReport(region);
             if (stale || !changed)
                 continue;
             change.Regions.Add(region);

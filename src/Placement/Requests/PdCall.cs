@@ -16,8 +16,8 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
     /// <summary>The events to persist. The response is sent once they are durable.</summary>
     public List<IMessage> Events { get; } = [];
 
-    /// <inheritdoc cref="PdDecision.StoreToAsk"/>
-    public string? StoreToAsk { get; set; }
+    /// <inheritdoc cref="PdDecision.StoreToProbe"/>
+    public string? StoreToProbe { get; set; }
 
     /// <inheritdoc cref="PdDecision.Calls"/>
     public IReadOnlyList<StoreCall> StoreCalls { get; set; } = [];
@@ -49,7 +49,7 @@ internal sealed class PdCall<TResponse> : PdCall
     public PdDecision ToDecision()
     {
         if (Continuation is not { } continuation)
-            return new PdDecision(Response, Events) { StoreToAsk = StoreToAsk, Calls = StoreCalls };
+            return new PdDecision(Response, Events) { StoreToProbe = StoreToProbe, Calls = StoreCalls };
         Continuation = null;
         return PdDecision.Continue(later =>
         {

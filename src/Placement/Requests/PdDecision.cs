@@ -9,17 +9,18 @@ internal sealed record StoreCall(string Address, IMessage Message);
 internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
 {
     /// <summary>The host:port of a store that PD has to ask for a sign of life; null if there is none.</summary>
-    public string? StoreToAsk { get; init; }
+    public string? StoreToProbe { get; init; }
 
     /// <summary>
-    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and PD can process other commands.
+    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and PD can process
+    /// other commands.
     /// </summary>
-    public Func<TimeSpan, PdDecision>? Rest { get; init; }
+    public Func<TimeSpan, PdDecision>? Continuation { get; init; }
 
     /// <summary>The messages that PD sends to stores once the events are durable.</summary>
     public IReadOnlyList<StoreCall> Calls { get; init; } = [];
 
     public static PdDecision Reply(IMessage answer) => new(answer, []);
 
-    public static PdDecision Continue(Func<TimeSpan, PdDecision> rest) => new(null!, []) { Rest = rest };
+    public static PdDecision Continue(Func<TimeSpan, PdDecision> continuation) => new(null!, []) { Continuation = continuation };
 }

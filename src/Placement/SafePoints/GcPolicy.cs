@@ -7,8 +7,8 @@ namespace TiKvActors.Placement.SafePoints;
 internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
 {
     /// <summary>
-    /// How long a new PD waits before it advances the safe point. Barriers may have expired while no PD was running; clients renew them every half
-    /// minute.
+    /// How long a new PD waits before it advances the safe point. Barriers may have expired while no PD was running; clients renew
+    /// them every half minute.
     /// </summary>
     private TimeSpan Grace => LifeTime < TimeSpan.FromMinutes(1) ? LifeTime : TimeSpan.FromMinutes(1);
 
@@ -20,7 +20,8 @@ internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
     {
         var target = wall - (long)LifeTime.TotalMilliseconds;
         var reached = TimestampLayout.Physical((long)points.Txn);
-        // Advance only if a transaction has started since the last advance. Otherwise there is nothing to collect, and no reason to wake regions.
+        // Advance only if a transaction has started since the last advance. Otherwise there is nothing to collect, and no reason to
+        // wake regions.
         if (target - reached >= Interval.TotalMilliseconds && lastTxnStart > reached && uptime >= Grace)
             return (ulong)TimestampLayout.Compose(target, 0);
         // The last run advanced the transaction safe point but didn't finish, because it failed or PD moved to another node.

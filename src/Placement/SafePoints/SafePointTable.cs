@@ -80,7 +80,7 @@ internal sealed class SafePointTable
     /// </summary>
     public SafePointDecision SetBarrier(string id, ulong ts, long ttlSeconds, long wall)
     {
-        if (WhyNoBarrier(id) is { } why)
+        if (WhyInvalidBarrierId(id) is { } why)
             return Refuse(why);
         if (ttlSeconds <= 0)
             return Refuse($"barrier {id} has a TTL of {ttlSeconds} s, which must be positive");
@@ -92,7 +92,7 @@ internal sealed class SafePointTable
 
     /// <summary>Removes a barrier, if it exists. Always persists an event, as <see cref="SetBarrier"/> does.</summary>
     public SafePointDecision RemoveBarrier(string id) =>
-        WhyNoBarrier(id) is { } why ? Refuse(why) : new(Txn, Gc, Changed(Txn, Gc, removed: [id]));
+        WhyInvalidBarrierId(id) is { } why ? Refuse(why) : new(Txn, Gc, Changed(Txn, Gc, removed: [id]));
 
     public void Apply(SafePointsChanged change)
     {
@@ -111,7 +111,7 @@ internal sealed class SafePointTable
 
     private static bool IsExpired(GcBarrier barrier, long wall) => barrier.ExpiresAt != 0 && wall > barrier.ExpiresAt;
 
-    private static string? WhyNoBarrier(string id) => id switch
+    private static string? WhyInvalidBarrierId(string id) => id switch
     {
         "" => "a barrier needs an id",
         GcWorker => $"a barrier cannot have the id {GcWorker}, which stands for the transactions' safe point",

@@ -34,7 +34,9 @@ internal sealed class BalanceLeader : IScheduler
             var (source, target) = (stores[place], stores[^(place + 1)]);
             var (givesLeaders, getsLeaders) = (IsWorthIt(view, source, stores[^1]), IsWorthIt(view, stores[0], target));
             // A region of the one store may have no peer on a store that lacks leaders, so try both sides.
-            if (((givesLeaders ? Take(view, source, random) : null) ?? (getsLeaders ? Give(view, target, random) : null)) is { } goal)
+            var move = (givesLeaders ? MoveLeaderFrom(view, source, random) : null)
+                ?? (getsLeaders ? MoveLeaderTo(view, target, random) : null);
+            if (move is { } goal)
                 return new Proposal(goal, goal.Reason);
         }
 
@@ -44,12 +46,12 @@ internal sealed class BalanceLeader : IScheduler
     }
 
     /// <summary>Returns the goal that a leader of the store moves to another one; null if there is none.</summary>
-    private RegionGoal? Take(ClusterView view, ulong source, Random random) => view.Pick(view.Regions.On(source).Leaders, random)
+    private RegionGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) => view.Pick(view.Regions.On(source).Leaders, random)
         .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null).FirstOrDefault(g => g is not null);
 
     /// <summary>Returns the goal that a leader moves to the store from another one; null if there is none.</summary>
-    private RegionGoal? Give(ClusterView view, ulong target, Random random) => view.Pick(view.Regions.On(target).Peers, random)
-        .Where(info => info.Leader!.StoreId != target && view.WhyNoLeader(target, info).Length == 0)
+    private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) => view.Pick(view.Regions.On(target).Peers, random)
+        .Where(info => info.Leader!.StoreId != target && view.WhyCannotLead(target, info).Length == 0)
         .Select(info => Propose(view, info, info.Leader!.StoreId, target)).FirstOrDefault(g => g is not null);
 
     /// <summary>Returns whether a leader should move. All leave a store whose weight is 0.</summary>
@@ -61,5 +63,7 @@ internal sealed class BalanceLeader : IScheduler
         view.Rules.Granted.Contains(source) || view.Rules.Granted.Contains(target) || !IsWorthIt(view, source, target)
         || HotRegions.WhyTooBusy(view, info, source, target, areReads: true).Length > 0
             ? null
-            : this.Lead(Name, info, target, $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} {view.LeaderScore(target):0.#}");
+            : this.TransferGoal(
+                Name, info, target,
+                $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} {view.LeaderScore(target):0.#}");
 }

@@ -23,7 +23,7 @@ internal sealed class BalanceRegion : IScheduler
             return Proposal.Nothing("fewer than two stores are up");
         var tolerance = ToleranceOf(view);
         var (highest, lowest) = (stores[0], stores[^1]);
-        var targets = stores.Where(s => view.WhyNoPeers(s.Id).Length == 0).OrderBy(s => s.Score).ToList();
+        var targets = stores.Where(s => view.WhyTakesNoPeers(s.Id).Length == 0).OrderBy(s => s.Score).ToList();
         // Most stores may have reached their limits, which are the same for all regions of the same cost.
         var open = new Dictionary<double, List<(ulong Id, double Score)>>();
         foreach (var (source, score) in stores.TakeWhile(s => s.Score > lowest.Score + tolerance))
@@ -33,13 +33,13 @@ internal sealed class BalanceRegion : IScheduler
             {
                 var cost = StoreLimits.CostOf(info.BalancedSize);
                 if (!open.TryGetValue(cost, out var lower))
-                    open[cost] = lower = Open(view, targets, info.BalancedSize);
+                    open[cost] = lower = UnthrottledTargets(view, targets, info.BalancedSize);
                 var target = lower.TakeWhile(s => score > s.Score + tolerance).Select(s => s.Id)
-                    .FirstOrDefault(id => WhyNotTo(view, info, source, id).Length == 0
+                    .FirstOrDefault(id => WhyCannotMove(view, info, source, id).Length == 0
                         && HotRegions.WhyTooBusy(view, info, source, id, areReads: false).Length == 0);
                 if (target == 0 || !IsWorthIt(view, info, source, target, tolerance))
                     continue;
-                var goal = this.Move(
+                var goal = this.MoveGoal(
                     Name, info, source, target, $"store {source} has the score {score:0}, and store {target} {view.RegionScore(target):0}");
                 return new Proposal(goal, goal.Reason);
             }
@@ -50,13 +50,13 @@ internal sealed class BalanceRegion : IScheduler
     }
 
     /// <summary>Returns the stores that can get a peer of this size now.</summary>
-    private static List<(ulong Id, double Score)> Open(ClusterView view, List<(ulong Id, double Score)> targets, ulong size)
+    private static List<(ulong Id, double Score)> UnthrottledTargets(ClusterView view, List<(ulong Id, double Score)> targets, ulong size)
     {
         var open = new List<(ulong Id, double Score)>();
         var waits = false;
         foreach (var target in targets)
         {
-            if (view.WhyNotNow(target.Id, size).Length == 0)
+            if (view.WhyThrottled(target.Id, size).Length == 0)
                 open.Add(target);
             else
                 waits |= target.Score < view.MeanRegionScore;
@@ -84,9 +84,9 @@ internal sealed class BalanceRegion : IScheduler
     private static bool IsSmall(ClusterView view, RegionInfo info) => info.BalancedSize < view.MeanPeerSize / 2;
 
     /// <summary>Returns why the region's peer can't move from one store to another; empty if it can.</summary>
-    public static string WhyNotTo(ClusterView view, RegionInfo info, ulong source, ulong target)
+    public static string WhyCannotMove(ClusterView view, RegionInfo info, ulong source, ulong target)
     {
-        if (view.WhyNoPeer(target, info.Region, info.BalancedSize) is { Length: > 0 } why)
+        if (view.WhyCannotAddPeer(target, info.Region, info.BalancedSize) is { Length: > 0 } why)
             return why;
         var voters = info.Voters.ToList();
         if (!voters.Contains(source))

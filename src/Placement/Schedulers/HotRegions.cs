@@ -40,7 +40,8 @@ internal sealed class HotRegions(bool areReads) : IScheduler
                 continue;
             var reason = $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(areReads ? "reads" : "writes")}, "
                 + $"and store {target} {LoadOf(view, target) / 1024:0}";
-            return new Proposal(areReads ? this.Lead(Kind, info, target, reason) : this.Move(Kind, info, source, target, reason), reason);
+            var goal = areReads ? this.TransferGoal(Kind, info, target, reason) : this.MoveGoal(Kind, info, source, target, reason);
+            return new Proposal(goal, reason);
         }
 
         return Proposal.Nothing($"store {source} has the highest load, but none of its busy regions can move to a store where the load would be lower");
@@ -70,6 +71,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
         areReads ? info.Leader?.StoreId == storeId : info.Region.Peers.Any(p => p.StoreId == storeId);
 
     private ulong? TargetOf(ClusterView view, RegionInfo info, ulong source, List<ulong> stores) => stores
-        .Where(id => id != source && (areReads ? view.WhyNoLeader(id, info) : BalanceRegion.WhyNotTo(view, info, source, id)).Length == 0)
+        .Where(id => id != source
+            && (areReads ? view.WhyCannotLead(id, info) : BalanceRegion.WhyCannotMove(view, info, source, id)).Length == 0)
         .Select(id => (ulong?)id).MinBy(id => LoadOf(view, id!.Value));
 }

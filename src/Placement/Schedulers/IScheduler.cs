@@ -18,20 +18,25 @@ internal static class SchedulerExtensions
     public const int Samples = 16;
 
     /// <summary>Returns some regions that can be moved now, in random order.</summary>
-    public static IEnumerable<RegionInfo> Pick(this ClusterView view, PickSet regions, Random random) =>
+    public static IEnumerable<RegionInfo> Pick(this ClusterView view, RandomIdSet regions, Random random) =>
         regions.Pick(random, Samples).Select(id => view.Regions.Find(id)!).Where(view.IsMovable);
 
     /// <summary>Returns the store with the fewest leaders that can take over the region; null if there is none.</summary>
     public static ulong? BestLeader(this ClusterView view, RegionInfo info) => info.Region.Peers.Select(p => (ulong?)p.StoreId)
-        .Where(id => id != info.Leader!.StoreId && view.WhyNoLeader(id!.Value, info).Length == 0).MinBy(id => view.LeaderScore(id!.Value));
+        .Where(id => id != info.Leader!.StoreId && view.WhyCannotLead(id!.Value, info).Length == 0)
+        .MinBy(id => view.LeaderScore(id!.Value));
 
-    public static RegionGoal Lead(this IScheduler scheduler, string kind, RegionInfo info, ulong storeId, string reason) =>
+    public static RegionGoal TransferGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong storeId, string reason) =>
         new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
 
     /// <summary>Returns the goal that the region's voter moves from one store to another.</summary>
-    public static RegionGoal Move(this IScheduler scheduler, string kind, RegionInfo info, ulong from, ulong to, string reason)
+    public static RegionGoal MoveGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong from, ulong to, string reason)
     {
         var stores = info.Voters.ToList();
-        return new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit) { Stores = [.. stores.Where(id => id != from), to], Origin = stores };
+        return new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit)
+        {
+            Stores = [.. stores.Where(id => id != from), to],
+            OriginalStores = stores,
+        };
     }
 }

@@ -16,7 +16,10 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
         foreach (var info in view.Pick(view.Regions.On(storeId).Leaders, random))
         {
             if (view.BestLeader(info) is { } target)
-                return new Proposal(this.Lead(kind, info, target, $"store {storeId} shall lead no region"), $"store {storeId} still leads regions");
+            {
+                var goal = this.TransferGoal(kind, info, target, $"store {storeId} shall lead no region");
+                return new Proposal(goal, $"store {storeId} still leads regions");
+            }
         }
 
         return Proposal.Nothing($"store {storeId} leads {view.Regions.On(storeId).Leaders.Count} regions, and none can move now");
@@ -35,8 +38,11 @@ internal sealed class GrantLeader(ulong storeId) : IScheduler
         foreach (var info in view.Pick(view.Regions.On(storeId).Peers, random))
         {
             // Two stores with this scheduler would take the leaders from each other forever.
-            if (!view.Rules.Granted.Contains(info.Leader!.StoreId) && view.WhyNoLeader(storeId, info).Length == 0)
-                return new Proposal(this.Lead(Name, info, storeId, $"store {storeId} shall lead"), $"store {storeId} gets more leaders");
+            if (!view.Rules.Granted.Contains(info.Leader!.StoreId) && view.WhyCannotLead(storeId, info).Length == 0)
+            {
+                var goal = this.TransferGoal(Name, info, storeId, $"store {storeId} shall lead");
+                return new Proposal(goal, $"store {storeId} gets more leaders");
+            }
         }
 
         return Proposal.Nothing($"store {storeId} leads {view.Regions.On(storeId).Leaders.Count} regions");
@@ -58,8 +64,8 @@ internal sealed class ShuffleLeader : IScheduler
         {
             foreach (var info in view.Pick(view.Regions.On(storeId).Peers, random))
             {
-                if (info.Leader!.StoreId != storeId && view.WhyNoLeader(storeId, info).Length == 0)
-                    return new Proposal(this.Lead(Name, info, storeId, "chance"), "it moves leaders at random");
+                if (info.Leader!.StoreId != storeId && view.WhyCannotLead(storeId, info).Length == 0)
+                    return new Proposal(this.TransferGoal(Name, info, storeId, "chance"), "it moves leaders at random");
             }
         }
 
@@ -82,8 +88,8 @@ internal sealed class ShuffleRegion : IScheduler
         {
             foreach (var info in view.Pick(view.Regions.On(source).Peers, random))
             {
-                if (Array.Find(stores, id => BalanceRegion.WhyNotTo(view, info, source, id).Length == 0) is not 0 and var target)
-                    return new Proposal(this.Move(Name, info, source, target, "chance"), "it moves peers at random");
+                if (Array.Find(stores, id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0) is not 0 and var target)
+                    return new Proposal(this.MoveGoal(Name, info, source, target, "chance"), "it moves peers at random");
             }
         }
 

@@ -27,7 +27,7 @@ internal sealed class RandomMerge : IScheduler
             var goal = new RegionGoal(region.Id, Name, "chance", Limit)
             {
                 MergeInto = targets[random.Next(targets.Count)].Region.Id,
-                Origin = [.. region.Peers.Select(p => p.StoreId)],
+                OriginalStores = [.. region.Peers.Select(p => p.StoreId)],
             };
             return new Proposal(goal, "it merges regions at random");
         }

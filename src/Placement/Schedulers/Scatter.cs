@@ -32,7 +32,7 @@ internal sealed class Scatterer
         {
             var next = view.UpStores
                 .Where(id => !chosen.Contains(id) && !view.SharesIsolation(id, chosen)
-                    && (before.Contains(id) || view.WhyNoPeer(id, info.Region, info.BalancedSize).Length == 0))
+                    && (before.Contains(id) || view.WhyCannotAddPeer(id, info.Region, info.BalancedSize).Length == 0))
                 .Select(id => (ulong?)id)
                 .MinBy(id => (-view.Distance(id!.Value, chosen), _peers.GetValueOrDefault(id.Value), !before.Contains(id.Value), id.Value));
             chosen.Add(next ?? before.Find(id => !chosen.Contains(id)));
@@ -43,7 +43,12 @@ internal sealed class Scatterer
         foreach (var id in chosen)
             _peers[id] = _peers.GetValueOrDefault(id) + 1;
         _leaders[leader] = _leaders.GetValueOrDefault(leader) + 1;
-        return new RegionGoal(info.Region.Id, kind, "regions are scattered", limit) { Stores = chosen, Origin = before, Leader = leader };
+        return new RegionGoal(info.Region.Id, kind, "regions are scattered", limit)
+        {
+            Stores = chosen,
+            OriginalStores = before,
+            Leader = leader,
+        };
     }
 }
 
@@ -70,19 +75,19 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
             // Once the range is scattered, this leaves nothing to compare.
             foreach (var source in info.Region.Peers.Select(p => p.StoreId).Where(id => peers[id] >= fewest + 2))
             {
-                var target = view.UpStores.Where(id => BalanceRegion.WhyNotTo(view, info, source, id).Length == 0)
+                var target = view.UpStores.Where(id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
                     .Select(id => (ulong?)id).MinBy(id => peers.GetValueOrDefault(id!.Value));
                 if (target is { } to && peers[source] >= peers.GetValueOrDefault(to) + 2)
-                    return new Proposal(this.Move(Name, info, source, to, "the range is scattered"), "peers of the range are moving");
+                    return new Proposal(this.MoveGoal(Name, info, source, to, "the range is scattered"), "peers of the range are moving");
             }
 
             // The leaders of a store with grant-leader would come back at once.
             if (view.Rules.Granted.Contains(info.Leader!.StoreId))
                 continue;
-            var leader = info.Region.Peers.Select(p => p.StoreId).Where(id => view.WhyNoLeader(id, info).Length == 0)
+            var leader = info.Region.Peers.Select(p => p.StoreId).Where(id => view.WhyCannotLead(id, info).Length == 0)
                 .Select(id => (ulong?)id).MinBy(id => leaders.GetValueOrDefault(id!.Value));
             if (leader is { } next && leaders[info.Leader.StoreId] >= leaders.GetValueOrDefault(next) + 2)
-                return new Proposal(this.Lead(Name, info, next, "the range is scattered"), "leaders of the range are moving");
+                return new Proposal(this.TransferGoal(Name, info, next, "the range is scattered"), "leaders of the range are moving");
         }
 
         return Proposal.Nothing(regions.Count < MaxRegions

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>A scheduler that was added, with what it found when it last ran.</summary>
-internal sealed class ActiveScheduler(Scheduler description, IScheduler rules)
+internal sealed class ActiveScheduler(Scheduler description, IScheduler algorithm)
 {
     private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan _shortestPause = TimeSpan.FromMilliseconds(100);
@@ -13,7 +13,7 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler rules)
 
     public Scheduler Description => description;
 
-    public IScheduler Rules => rules;
+    public IScheduler Algorithm => algorithm;
 
     /// <summary>Milliseconds since 1970 UTC. 0: it is not paused.</summary>
     public long PausedUntil { get; set; }
@@ -23,7 +23,7 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler rules)
     public string Finding { get; private set; } = "it has not run yet";
 
     /// <summary>Records a run. A scheduler that has nothing to do runs less often.</summary>
-    public void Ran(string finding, bool foundSomething, TimeSpan now)
+    public void RecordRun(string finding, bool foundSomething, TimeSpan now)
     {
         Finding = finding;
         _pause = foundSomething ? TimeSpan.Zero : TimeSpan.FromTicks(Math.Clamp(_pause.Ticks * 2, _shortestPause.Ticks, _longestPause.Ticks));
@@ -116,7 +116,7 @@ internal sealed class SchedulerTable
     /// <summary>Returns the leaders' rules that follow from the schedulers that are not paused.</summary>
     /// <param name="slow">The store that was slow until now; 0 if there was none.</param>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
-    public LeaderRules Rules(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
+    public LeaderRules LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
     {
         var rules = new LeaderRules();
         foreach (var active in _active.Values.Where(s => s.PausedUntil <= wall))

@@ -34,7 +34,7 @@ internal sealed class Coordinator(
         operators.Expire(regions, now);
         views.RefreshExpectedChanges();
         patrol.Run(events, now);
-        views.LeaderRules = schedulers.Rules(stores, views.LeaderRules.SlowStore ?? 0, now, wall);
+        views.LeaderRules = schedulers.LeaderRulesAt(stores, views.LeaderRules.SlowStore ?? 0, now, wall);
         foreach (var scheduler in KnowsLeaders(now) ? schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now) : [])
             Run(scheduler, events, now, random);
         return events;
@@ -45,11 +45,11 @@ internal sealed class Coordinator(
     /// </summary>
     public void NoteTime(TimeSpan now)
     {
-        stores.Begin(now);
+        stores.NoteStart(now);
         if (now - _lastRun is not { } gap || gap < _minSuspension)
             return;
-        stores.Ignore(gap);
-        operators.Ignore(gap);
+        stores.SkipSuspension(gap);
+        operators.SkipSuspension(gap);
         _lastRun = now;
     }
 
@@ -58,7 +58,7 @@ internal sealed class Coordinator(
     /// have none.
     /// </summary>
     private bool KnowsLeaders(TimeSpan now) =>
-        regions.Led >= MinReportedRatio * regions.Count || stores.TimeSinceBegin(now) > _maxWaitForReports;
+        regions.CountWithLeader >= MinReportedRatio * regions.Count || stores.Uptime(now) > _maxWaitForReports;
 
     private void Run(ActiveScheduler scheduler, List<IMessage> events, TimeSpan now, Random random)
     {
@@ -67,21 +67,21 @@ internal sealed class Coordinator(
         for (; begun < MaxOperatorsPerRun; begun++)
         {
             var view = views.Cached(now);
-            var limit = LimitOf(scheduler.Rules.Limit, view.Config);
-            if (operators.Count(scheduler.Rules.Limit) >= limit)
+            var limit = LimitOf(scheduler.Algorithm.Limit, view.Config);
+            if (operators.Count(scheduler.Algorithm.Limit) >= limit)
             {
                 finding = $"the maximum of {limit} operators is running";
                 break;
             }
 
-            var proposal = scheduler.Rules.Next(view, random);
+            var proposal = scheduler.Algorithm.Next(view, random);
             finding = proposal.Finding;
             if (proposal.Goal is not { } goal)
                 break;
             controller.Begin(goal, events, now);
         }
 
-        scheduler.Ran(finding, begun > 0, now);
+        scheduler.RecordRun(finding, begun > 0, now);
     }
 
     private static int LimitOf(OperatorLimit limit, SchedulingConfig config) => limit switch

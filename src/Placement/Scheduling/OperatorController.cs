@@ -93,7 +93,7 @@ internal sealed class OperatorController(
         if (new ReplicaChecker(view).Check(info) is not { } goal)
             return "";
         var step = PlannerFor(view).Next(info.Region, leader, info.Pending, goal, _ => "", () => 0, now);
-        var waits = step.IsDone ? goal.Waits : step.Waits;
+        var waits = step.IsDone ? goal.WaitReason : step.WaitReason;
         return waits.Length > 0 ? $"region {info.Region.Id}: {waits}" : "";
     }
 
@@ -138,7 +138,7 @@ internal sealed class OperatorController(
         var mayBegin = running is not null || operators.Count(OperatorLimit.Replica) < limit;
         var step = PlannerFor(view).Next(
             region, leader, info.Pending, goal,
-            id => !mayBegin ? "other regions come first" : running?.CountedStore == id ? "" : view.WhyNotNow(id, info.BalancedSize),
+            id => !mayBegin ? "other regions come first" : running?.CountedStore == id ? "" : view.WhyThrottled(id, info.BalancedSize),
             () => ids.Take(1, events), now);
         // The operator ends when the region is gone.
         if (step.IsDone && running is not null && target is not null)
@@ -150,10 +150,10 @@ internal sealed class OperatorController(
     private RegionStep MergeStep(RegionOperator merge, Region region, Region target)
     {
         // The region would stop serving, only to wait for this replica.
-        if (merge.MergedFrom == 0 && regions.Find(target.Id) is { Pending: [var pending, ..] })
+        if (merge.MergeStartVersion == 0 && regions.Find(target.Id) is { Pending: [var pending, ..] })
             return RegionStep.Wait($"the replica of region {target.Id} on store {pending.StoreId} has not caught up");
-        if (merge.MergedFrom == 0)
-            merge.MergedFrom = region.RegionEpoch.Version;
+        if (merge.MergeStartVersion == 0)
+            merge.MergeStartVersion = region.RegionEpoch.Version;
         return new RegionStep(Merge: new Merge { Target = target });
     }
 
@@ -169,7 +169,7 @@ internal sealed class OperatorController(
         // A transfer of the leader takes a moment and touches no peers. A repair that no store can take must not keep administrators from
         // other moves.
         var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
-        if (movesPeers && repair is { IsUrgent: true, Waits: "" })
+        if (movesPeers && repair is { IsUrgent: true, WaitReason: "" })
             return (OperatorStatus.Replace, $"{repair.Kind} comes first");
         // The disk may have filled up since the operator began.
         if (view.WhyNoSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
@@ -191,7 +191,7 @@ internal sealed class OperatorController(
         if (view.WhyNoSpace(region, target) is { Length: > 0 } noSpace)
             return noSpace;
         // A merge raises the version when it begins, and again when it is rolled back.
-        if (merge.MergedFrom == 0 || region.RegionEpoch.Version <= merge.MergedFrom + 1)
+        if (merge.MergeStartVersion == 0 || region.RegionEpoch.Version <= merge.MergeStartVersion + 1)
             return null;
         // Trying again at once would interrupt the service again.
         merges.Postpone(region.Id, view.Now);
@@ -204,14 +204,14 @@ internal sealed class OperatorController(
         var region = info.Region;
         if (step.IsDone)
         {
-            var status = goal.Waits.Length > 0 ? OperatorStatus.Cancel : OperatorStatus.Success;
+            var status = goal.WaitReason.Length > 0 ? OperatorStatus.Cancel : OperatorStatus.Success;
             if (running is not null)
-                operators.End(region.Id, status, goal.Waits, view.Now);
+                operators.End(region.Id, status, goal.WaitReason, view.Now);
             return;
         }
 
         // PD may have restarted after a repair had added its learner.
-        var isUnderWay = goal.IsRepair && step.Waits.Length > 0
+        var isUnderWay = goal.IsRepair && step.WaitReason.Length > 0
             && region.Peers.Any(p => p.Role == PeerRole.Learner && goal.Stores.Contains(p.StoreId));
         if (running is null && (step.Change is not null || isUnderWay))
         {
@@ -221,7 +221,7 @@ internal sealed class OperatorController(
 
         if (running is null)
             return;
-        running.Detail = step.Waits;
+        running.Detail = step.WaitReason;
         var added = step.Change?.Changes.FirstOrDefault(c => region.Peers.All(p => p.Id != c.Peer.Id))?.Peer.StoreId ?? 0;
         if (added == 0 || running.CountedStore == added)
             return;

@@ -100,7 +100,7 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
             MergeInto = request.MergeIntoRegionId,
             Stores = request.ToStoreId != 0 ? [.. voters.Where(id => id != request.FromStoreId), request.ToStoreId] : [],
             // A merge also moves the learners.
-            Origin = request.MergeIntoRegionId != 0 ? [.. info.Region.Peers.Select(p => p.StoreId)] : voters,
+            OriginalStores = request.MergeIntoRegionId != 0 ? [.. info.Region.Peers.Select(p => p.StoreId)] : voters,
         };
     }
 
@@ -121,7 +121,7 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
     }
 
     private static string? WhyCannotTransfer(RegionInfo info, ulong storeId, ClusterView view) =>
-        view.WhyNoLeader(storeId, info) is { Length: > 0 } why ? $"store {storeId} cannot lead region {info.Region.Id}: {why}" : null;
+        view.WhyCannotLead(storeId, info) is { Length: > 0 } why ? $"store {storeId} cannot lead region {info.Region.Id}: {why}" : null;
 
     private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view) =>
         !info.Voters.Contains(from) ? $"region {info.Region.Id} has no peer on store {from}, or one that is only a learner"

@@ -59,11 +59,12 @@ internal sealed class Patrol(ClusterViews views, OperatorController controller, 
                 _incompleteInRound++;
             }
 
-            if (info.Leader is null || !view.Stores.IsHeard(info.Leader.StoreId, now) || view.Operators.Find(info.Region.Id) is not null)
+            if (info.Leader is null || !view.Stores.IsAlive(info.Leader.StoreId, now) || view.Operators.Find(info.Region.Id) is not null)
                 continue;
+            var mayMerge = view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
             if (repairs.Check(info) is not null)
                 controller.PushNextStep(info, events, now);
-            else if (view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit && merges.Check(info, view).Goal is { } goal)
+            else if (mayMerge && merges.Check(info, view).Goal is { } goal)
                 controller.Begin(goal, events, now);
         }
 

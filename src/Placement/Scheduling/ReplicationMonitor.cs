@@ -28,7 +28,7 @@ internal sealed class ReplicationMonitor(
         return status;
     }
 
-    /// <summary>Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none lately.</summary>
+    /// <summary>Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none.</summary>
     private RegionInfo? FindIncomplete() => new[] { regions.Find(patrol.LastIncompleteRegion) }.Concat(regions.All.Take(MaxExamined))
         .FirstOrDefault(r => r is not null && rules.LacksVoters(r));
 
@@ -45,7 +45,7 @@ internal sealed class ReplicationMonitor(
         {
             yield return $"each region has only {ReplicaCount.Describe(status.Replicas)}, though there are {up} stores: "
                 + (status.Replicas == 1 ? "if a store is lost, so is its data" : "a region stops serving if one of its stores is lost")
-                + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} ./tkv ctl region replicate {safe}";
+                + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} AdminApi.SetReplicasAsync({safe})";
         }
 
         if (up > 1 && members.Count <= 1)

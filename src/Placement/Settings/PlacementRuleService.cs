@@ -85,7 +85,7 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
         if (rule.Id == DefaultRule)
         {
             return "the default rule can't be changed: it has the number of voters that max-replicas says "
-                + "(./tkv ctl config set max-replicas)";
+                + "(AdminApi.ChangeSettingAsync(\"max-replicas\", N))";
         }
 
         if (rule.Id.Length == 0 || !rule.Id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.'))
@@ -120,9 +120,9 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
         {
             var found = allowed.Count == 0 ? "there is no such store"
                 : $"there {(allowed.Count == 1 ? "is" : "are")} only {allowed.Count}: {string.Join(", ", allowed)}";
-            var label = rule.Constraints.FirstOrDefault(c => c.Operator == LabelOperator.In) is { } wanted
-                ? $"{wanted.Key}={wanted.Values[0]}"
-                : "KEY=VALUE";
+            var (key, value) = rule.Constraints.FirstOrDefault(c => c.Operator == LabelOperator.In) is { } wanted
+                ? (wanted.Key, wanted.Values[0])
+                : ("KEY", "VALUE");
             return $"placement rule {rule.Id} wants {Describe(rule)}, but {found}. "
                 + (rule.Constraints.Count > 0
                     ? $"Label more stores: AdminApi.ChangeSettingAsync(\"label.{key}\", \"{value}\", ID)"

@@ -17,32 +17,32 @@ internal enum StoreClaim
 /// <summary>
 /// Tells a store that was started at another address from a second process with the same identity, such as one on a copy of its directory.
 /// Only one process can be at an address, so the one at the registered address serves the store; any other process has to wait until that
-/// address has been silent for <paramref name="patience"/>. Not durable. All times are monotonic.
+/// address has been silent for <paramref name="timeout"/>. Not durable. All times are monotonic.
 /// </summary>
-internal sealed class StoreProcesses(TimeSpan patience)
+internal sealed class StoreProcesses(TimeSpan timeout)
 {
     /// <summary>When each process at an address other than the registered one first asked to register.</summary>
     private readonly Dictionary<(ulong StoreId, ulong Incarnation), TimeSpan> _claims = [];
 
     /// <summary>The store that last asked to register from each address.</summary>
-    private readonly Dictionary<string, ulong> _speakers = [];
+    private readonly Dictionary<string, ulong> _lastStoreAt = [];
 
     /// <param name="registered">The store as PD has registered it; null if PD doesn't know it.</param>
     /// <param name="incarnation">A different number for each process; 0 if the store runs an earlier version, which is accepted without a check.</param>
-    /// <param name="heardAt">The last sign of life from the registered process; null if there was none since PD started.</param>
+    /// <param name="lastSeenAt">The last sign of life from the registered process; null if there was none since PD started.</param>
     /// <param name="isSilent">Whether the registered process has been silent for so long that it counts as gone.</param>
     public StoreClaim Claim(
-        Store? registered, ulong storeId, string address, ulong incarnation, TimeSpan? heardAt, bool isSilent, TimeSpan now)
+        Store? registered, ulong storeId, string address, ulong incarnation, TimeSpan? lastSeenAt, bool isSilent, TimeSpan now)
     {
-        _speakers[address] = storeId;
+        _lastStoreAt[address] = storeId;
         if (registered is null || registered.Address == address || incarnation == 0)
             return Accept(storeId);
         if (!_claims.TryGetValue((storeId, incarnation), out var since))
             _claims[(storeId, incarnation)] = since = now;
-        if (heardAt > since)
+        if (lastSeenAt > since)
             return StoreClaim.Refused;
-        var isReplaced = _speakers.TryGetValue(registered.Address, out var speaker) && speaker != storeId;
-        return isSilent || isReplaced || now - since >= patience ? Accept(storeId) : StoreClaim.Waits;
+        var isReplaced = _lastStoreAt.TryGetValue(registered.Address, out var lastStore) && lastStore != storeId;
+        return isSilent || isReplaced || now - since >= timeout ? Accept(storeId) : StoreClaim.Waits;
     }
 
     private StoreClaim Accept(ulong storeId)

@@ -69,7 +69,7 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
         }
         else
         {
-            stores.Heard(request.Stats!, call.Now, request.IsStopping);
+            stores.NoteHeartbeat(request.Stats!, call.Now, request.IsStopping);
             call.Response.State = store.NodeState;
             call.Events.AddRange(removal.NewTombstones());
         }
@@ -79,14 +79,14 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
     public void StoreAnswered(ulong storeId, string address, TimeSpan now)
     {
         if (stores.Find(storeId)?.Address == address)
-            stores.Heard(storeId, now);
+            stores.NoteAlive(storeId, now);
     }
 
     /// <summary>Returns whether no other process can be serving the store. Otherwise fails the call.</summary>
     private bool IsOnlyProcess(Store store, Store? known, ulong incarnation, PdCall<PutStoreResponse> call)
     {
-        var isSilent = !stores.IsHeard(store.Id, call.Now);
-        var claim = _processes.Claim(known, store.Id, store.Address, incarnation, stores.HeardAt(store.Id), isSilent, call.Now);
+        var isSilent = !stores.IsAlive(store.Id, call.Now);
+        var claim = _processes.Claim(known, store.Id, store.Address, incarnation, stores.LastSeenAt(store.Id), isSilent, call.Now);
         if (claim == StoreClaim.Accepted)
             return true;
         var registeredAt = known!.Address;
@@ -105,7 +105,7 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
             ErrorType.NotBootstrapped,
             $"store {store.Id} is registered at {registeredAt}: before PD registers it at {store.Address}, "
                 + "it checks that the store no longer runs at the old address");
-        call.StoreToAsk = registeredAt;
+        call.StoreToProbe = registeredAt;
         return false;
     }
 
@@ -138,7 +138,7 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
         var up = stores.All.Where(s => s.Id != store.Id).Append(registered).Where(s => s.State == StoreState.Up).ToList();
         if (!cluster.IsBootstrapped && up.Count >= cluster.InitialStores)
             call.Events.Add(new ClusterBootstrapped { FirstRegion = NewFirstRegion(up, call.Events) });
-        stores.Heard(store.Id, call.Now);
+        stores.NoteAlive(store.Id, call.Now);
     }
 
     private Region NewFirstRegion(List<Store> up, List<IMessage> events)

@@ -99,7 +99,7 @@ internal sealed class StoreRemoval(
             : TimeSpan.Zero;
     }
 
-    /// <summary>Returns why the store's removal has to wait, such as the first obstacle of some of its regions; empty if it doesn't.</summary>
+    /// <summary>Returns why the store's removal has to wait, such as the obstacle of one of its regions; empty if it doesn't.</summary>
     public string WhyWaits(Store store, TimeSpan now)
     {
         foreach (var info in regions.On(store.Id).Peers.All.Take(MaxExamined).Select(id => regions.Find(id)!))
@@ -126,7 +126,7 @@ internal sealed class StoreRemoval(
         var others = stores.All.Count(s => s.Id != store.Id && s.State == StoreState.Up);
         if (others == 0)
             return $"store {store.Id} cannot be removed: no other store would be left that its regions could move to";
-        var isAlive = stores.IsHeard(store.Id, now);
+        var isAlive = stores.IsAlive(store.Id, now);
         if (isAlive && isDestroyed)
         {
             return $"store {store.Id} is alive: its last heartbeat came {stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "

@@ -70,7 +70,7 @@ internal sealed class KeyspaceTable
     }
 
     /// <returns>Null if the name is valid for a new keyspace; otherwise the error message. Doesn't check whether the name is taken.</returns>
-    public static string? WhyNoName(string name)
+    public static string? WhyInvalidName(string name)
     {
         if (name.Length is 0 or > MaxNameLength)
             return $"the name has {name.Length} characters: it must have 1 to {MaxNameLength}";

@@ -53,9 +53,9 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
 /// <summary>The regions that have a peer on one store, with their total size and load.</summary>
 internal sealed class StoreLoad
 {
-    public PickSet Peers { get; } = new();
+    public RandomIdSet Peers { get; } = new();
 
-    public PickSet Leaders { get; } = new();
+    public RandomIdSet Leaders { get; } = new();
 
     /// <summary>The sum of <see cref="RegionInfo.BalancedSize"/>.</summary>
     public long Size { get; set; }
@@ -83,7 +83,7 @@ internal sealed class RegionTable
     private readonly Dictionary<int, int> _voters = [];
 
     /// <summary>The number of neighbours in <see cref="_byStart"/> without a gap between them.</summary>
-    private int _seams;
+    private int _adjacentPairs;
 
     /// <summary>Regions below this size in bytes count as empty.</summary>
     public const ulong SmallestSize = 1 << 20;
@@ -113,14 +113,14 @@ internal sealed class RegionTable
     public int CountWithFewerVoters(uint count) => _voters.Where(v => v.Key < count).Sum(v => v.Value);
 
     /// <summary>How many regions have a leader that has reported.</summary>
-    public int Led => _stores.Values.Sum(s => s.Leaders.Count);
+    public int CountWithLeader => _stores.Values.Sum(s => s.Leaders.Count);
 
     /// <summary>The regions whose load is worth a move.</summary>
     public IEnumerable<RegionInfo> Busy => _busy.Select(id => _byId[id]);
 
     /// <summary>Whether every key belongs to a known region. If not, some regions have not reported yet.</summary>
     public bool CoversAllKeys =>
-        _byStart is { First.Region.StartKey.IsEmpty: true, Last.Region.EndKey.IsEmpty: true } && _seams == _byStart.Count - 1;
+        _byStart is { First.Region.StartKey.IsEmpty: true, Last.Region.EndKey.IsEmpty: true } && _adjacentPairs == _byStart.Count - 1;
 
     public RegionInfo? Find(ulong regionId) => _byId.GetValueOrDefault(regionId);
 
@@ -129,7 +129,7 @@ internal sealed class RegionTable
 
     /// <summary>The region left of the one that holds <paramref name="key"/>; null if there is none or a gap.</summary>
     public RegionInfo? FindPrevious(ByteString key) =>
-        FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Seam(left, info) == 1 ? left : null;
+        FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Adjacency(left, info) == 1 ? left : null;
 
     /// <summary>Returns the region that holds the key, and all after it.</summary>
     public IEnumerable<RegionInfo> From(ByteString key) =>
@@ -154,7 +154,7 @@ internal sealed class RegionTable
     /// Compares a reported region with the table. <c>Stale</c>: a newer epoch is known and the report must be ignored. <c>Changed</c>: range or peers
     /// differ from what is known. <c>Replaced</c>: the ids of regions whose range the reported region has taken over.
     /// </summary>
-    public (bool Stale, bool Changed, List<ulong> Replaced) Judge(Region reported)
+    public (bool Stale, bool Changed, List<ulong> Replaced) CompareReport(Region reported)
     {
         var replaced = new List<ulong>();
         foreach (var overlapping in Scan(reported.StartKey, reported.EndKey, 0))
@@ -174,8 +174,9 @@ internal sealed class RegionTable
     }
 
     /// <summary>
-    /// Inserts or updates regions that <see cref="Judge"/> did not call stale and that don't overlap one another. Keeps the leaders and sizes of
-    /// known regions. All regions of a split have to be put in one call, because the new regions overlap the old range of the split one.
+    /// Inserts or updates regions that <see cref="CompareReport"/> did not call stale and that don't overlap one another. Keeps the
+    /// leaders and sizes of known regions. All regions of a split have to be put in one call, because the new regions overlap the old
+    /// range of the split one.
     /// </summary>
     public void Put(params IReadOnlyList<Region> regions)
     {
@@ -213,7 +214,7 @@ internal sealed class RegionTable
         if (moves)
             Subtract(known);
         else
-            Weigh(known, -1);
+            AddLoad(known, -1);
         (known.Leader, known.Term, known.Pending) = (leader, term, pending ?? []);
         if (statistics is not null)
         {
@@ -227,7 +228,7 @@ internal sealed class RegionTable
         if (moves)
             Add(known);
         else
-            Weigh(known, 1);
+            AddLoad(known, 1);
     }
 
     /// <summary>Averages the load with that of the intervals before, so that a short peak moves nothing.</summary>
@@ -238,7 +239,7 @@ internal sealed class RegionTable
         if (!_byId.Remove(regionId, out var known))
             return;
         var (left, right) = _byStart.Remove(known);
-        _seams += Seam(left, right) - Seam(left, known) - Seam(known, right);
+        _adjacentPairs += Adjacency(left, right) - Adjacency(left, known) - Adjacency(known, right);
         Subtract(known);
     }
 
@@ -247,11 +248,11 @@ internal sealed class RegionTable
         _byId.Add(info.Region.Id, info);
         Add(info);
         var (left, right) = _byStart.Insert(info);
-        _seams += Seam(left, info) + Seam(info, right) - Seam(left, right);
+        _adjacentPairs += Adjacency(left, info) + Adjacency(info, right) - Adjacency(left, right);
     }
 
     /// <summary>Returns 1 if the second region begins where the first one ends; otherwise 0.</summary>
-    private static int Seam(RegionInfo? left, RegionInfo? right) =>
+    private static int Adjacency(RegionInfo? left, RegionInfo? right) =>
         left is not null && right is not null && !left.Region.EndKey.IsEmpty && left.Region.EndKey.Equals(right.Region.StartKey) ? 1 : 0;
 
     private void Add(RegionInfo info)
@@ -262,7 +263,7 @@ internal sealed class RegionTable
             On(peer.StoreId).Peers.Add(info.Region.Id);
         if (info.Leader is { } leader)
             On(leader.StoreId).Leaders.Add(info.Region.Id);
-        Weigh(info, 1);
+        AddLoad(info, 1);
     }
 
     private void Subtract(RegionInfo info)
@@ -272,12 +273,12 @@ internal sealed class RegionTable
             On(peer.StoreId).Peers.Remove(info.Region.Id);
         if (info.Leader is { } leader)
             On(leader.StoreId).Leaders.Remove(info.Region.Id);
-        Weigh(info, -1);
+        AddLoad(info, -1);
     }
 
     /// <summary>Adds the region's size and load to those of its stores, or subtracts them.</summary>
     /// <param name="sign">1 or -1.</param>
-    private void Weigh(RegionInfo info, int sign)
+    private void AddLoad(RegionInfo info, int sign)
     {
         foreach (var peer in info.Region.Peers)
         {

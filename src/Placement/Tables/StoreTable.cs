@@ -38,10 +38,10 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
 {
     private readonly SortedList<ulong, Store> _stores = [];
     private readonly Dictionary<ulong, StoreStats> _stats = [];
-    private readonly Dictionary<ulong, TimeSpan> _heardAt = [];
+    private readonly Dictionary<ulong, TimeSpan> _lastSeenAt = [];
     private readonly Dictionary<ulong, StorePolicy> _policies = [];
     private readonly HashSet<ulong> _stopping = [];
-    private TimeSpan? _beganAt;
+    private TimeSpan? _startedAt;
 
     public TimeSpan DisconnectTime => disconnectTime;
 
@@ -63,35 +63,35 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// Records when this PD started to serve; later calls change nothing. The silence of a store that has sent no heartbeat since is measured from
     /// here.
     /// </summary>
-    public void Begin(TimeSpan now) => _beganAt ??= now;
+    public void NoteStart(TimeSpan now) => _startedAt ??= now;
 
-    public TimeSpan TimeSinceBegin(TimeSpan now) => now - (_beganAt ?? now);
+    public TimeSpan Uptime(TimeSpan now) => now - (_startedAt ?? now);
 
     /// <summary>Ignores a time in which PD itself was not running, so that no store counts as silent because of it.</summary>
-    public void Ignore(TimeSpan time)
+    public void SkipSuspension(TimeSpan time)
     {
-        _beganAt += time;
-        foreach (var id in _heardAt.Keys)
-            _heardAt[id] += time;
+        _startedAt += time;
+        foreach (var id in _lastSeenAt.Keys)
+            _lastSeenAt[id] += time;
     }
 
-    public void Heard(StoreStats stats, TimeSpan now, bool isStopping)
+    public void NoteHeartbeat(StoreStats stats, TimeSpan now, bool isStopping)
     {
         if (isStopping)
             _stopping.Add(stats.StoreId);
         else
             _stopping.Remove(stats.StoreId);
         _stats[stats.StoreId] = stats;
-        _heardAt[stats.StoreId] = now;
+        _lastSeenAt[stats.StoreId] = now;
     }
 
     /// <summary>Records a sign of life from a store without new statistics, such as its registration.</summary>
-    public void Heard(ulong id, TimeSpan now) => _heardAt[id] = now;
+    public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = now;
 
     /// <summary>Returns the time of the store's last sign of life; null if there was none since PD started.</summary>
-    public TimeSpan? HeardAt(ulong id) => _heardAt.TryGetValue(id, out var at) ? at : null;
+    public TimeSpan? LastSeenAt(ulong id) => _lastSeenAt.TryGetValue(id, out var at) ? at : null;
 
-    public TimeSpan SilenceOf(ulong id, TimeSpan now) => now - (_heardAt.TryGetValue(id, out var at) ? at : _beganAt ?? now);
+    public TimeSpan SilenceOf(ulong id, TimeSpan now) => now - (_lastSeenAt.TryGetValue(id, out var at) ? at : _startedAt ?? now);
 
     public StoreCondition ConditionOf(Store store, TimeSpan now) => store.State switch
     {
@@ -106,7 +106,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         Find(id) is { } store && ConditionOf(store, now) == StoreCondition.Up && !_stopping.Contains(id);
 
     /// <summary>Returns whether the store has given a recent sign of life, even if it is being removed.</summary>
-    public bool IsHeard(ulong id, TimeSpan now) => SilenceOf(id, now) < disconnectTime;
+    public bool IsAlive(ulong id, TimeSpan now) => SilenceOf(id, now) < disconnectTime;
 
     /// <summary>Returns whether the store is being removed, so that regions have to leave it.</summary>
     public bool IsRemoved(ulong id) => Find(id) is { State: StoreState.Offline or StoreState.Tombstone };
@@ -115,7 +115,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public bool IsDown(ulong id, TimeSpan now) => SilenceOf(id, now) >= MaxStoreDownTime && _stores.ContainsKey(id);
 
     /// <summary>Returns whether regions have to leave the store.</summary>
-    public bool MustBeLeft(ulong id, TimeSpan now) => IsRemoved(id) || IsDown(id, now);
+    public bool MustEvacuate(ulong id, TimeSpan now) => IsRemoved(id) || IsDown(id, now);
 
     public StorePolicy PolicyOf(ulong id) => _policies.GetValueOrDefault(id, StorePolicy.Default);
 

@@ -321,7 +321,7 @@ public sealed class RecoveryTests
     {
         var decision = _pd.Process(request, _now, wall: 0)!.Value;
         Persist(decision.Events);
-        _pd.ObserveLeaders();
+        _pd.ApplyPendingHeartbeats();
         foreach (var call in decision.Calls)
             Take(call);
         return Assert.IsType<T>(decision.Answer);

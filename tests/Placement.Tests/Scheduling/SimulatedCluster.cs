@@ -145,10 +145,10 @@ internal sealed class SimulatedCluster
     public T Ask<T>(object request) where T : IPdResponse
     {
         var decision = _pd.Process(request, Now, wall: (long)Now.TotalMilliseconds)!.Value;
-        for (Interruptions = 0; decision.Rest is { } rest; Interruptions++)
+        for (Interruptions = 0; decision.Continuation is { } rest; Interruptions++)
             decision = rest(Now);
         Persist(decision.Events);
-        _pd.ObserveLeaders();
+        _pd.ApplyPendingHeartbeats();
         var answer = Assert.IsType<T>(decision.Answer);
         CarryOut(_pd.TakePushes());
         return answer;

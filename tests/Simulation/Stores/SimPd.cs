@@ -99,7 +99,7 @@ internal sealed class SimPd(StoreCluster cluster)
 
     private void Learn(Region region)
     {
-        var (stale, _, replaced) = Regions.Judge(region);
+        var (stale, _, replaced) = Regions.CompareReport(region);
         if (stale)
             return;
         foreach (var id in replaced)

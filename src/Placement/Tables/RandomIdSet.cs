@@ -1,7 +1,7 @@
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>A set of region ids from which a random one can be picked in constant time.</summary>
-internal sealed class PickSet
+internal sealed class RandomIdSet
 {
     private readonly List<ulong> _ids = [];
     private readonly Dictionary<ulong, int> _positions = [];
