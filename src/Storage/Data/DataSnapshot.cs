@@ -14,15 +14,9 @@ public sealed class DataSnapshot : IDataSnapshot
 {
     private const int StackBytes = 512;
 
-    /// <summary>The number of deleted rows that a cursor may skip in one step, on threads that must not block.</summary>
-    private const ulong MaxSkipped = 1000;
-
-    /// <summary>RocksDB's <c>kBlockCacheTier</c>: a read fails if it needs more than the write buffers and the block cache.</summary>
-    private const int BlockCacheTier = 1;
-
     private readonly DataEngine _engine;
     private readonly Snapshot _snapshot;
-    private readonly ReadOptions _options;
+    private readonly SnapshotReadOptions _options;
     private readonly bool _onlyMemory;
     private int _disposed;
 
@@ -36,16 +30,7 @@ public sealed class DataSnapshot : IDataSnapshot
 
     internal DataEngine Engine => _engine;
 
-    internal ReadOptions NewReadOptions()
-    {
-        var options = new ReadOptions().SetSnapshot(_snapshot);
-        if (_onlyMemory)
-        {
-            options.SetReadTier(BlockCacheTier);
-            Native.Instance.rocksdb_readoptions_set_max_skippable_internal_keys(options.Handle, MaxSkipped);
-        }
-        return options;
-    }
+    internal SnapshotReadOptions NewReadOptions() => new(_snapshot, _onlyMemory);
 
     /// <summary>Returns the value, or null if the key doesn't exist.</summary>
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey)
@@ -84,6 +69,7 @@ public sealed class DataSnapshot : IDataSnapshot
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
             return;
+        _options.Dispose();
         _snapshot.Dispose();
         _engine.Gate.Exit();
     }

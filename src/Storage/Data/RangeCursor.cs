@@ -15,6 +15,7 @@ public sealed unsafe class RangeCursor : IRangeCursor
     private readonly DataEngine _engine;
     private readonly ColumnFamily _family;
     private readonly int _prefixBytes;
+    private readonly SnapshotReadOptions _options;
     private Iterator? _iterator;
     private bool _isAtKey;
 
@@ -32,7 +33,9 @@ public sealed unsafe class RangeCursor : IRangeCursor
         // RocksDB doesn't accept inverted bounds. An inverted range is empty.
         if (to.AsSpan().SequenceCompareTo(from) < 0)
             to = from;
-        _iterator = _engine.Db.NewRangeIterator(from, to, _engine.Handle(family), snapshot.NewReadOptions().SetFillCache(fillCache));
+        _options = snapshot.NewReadOptions();
+        _options.SetBounds(from, to);
+        _iterator = _engine.Db.NewIterator(_engine.Handle(family), _options.SetFillCache(fillCache));
         _engine.Gate.EnterNested();
     }
 
@@ -46,7 +49,7 @@ public sealed unsafe class RangeCursor : IRangeCursor
         {
             if (_key is null)
             {
-                var key = PositionedIterator.GetKeySpan()[_prefixBytes..];
+                var key = IteratorAccessors.Key(PositionedIterator)[_prefixBytes..];
                 _key = (byte*)Unsafe.AsPointer(ref MemoryMarshal.GetReference(key));
                 _keyBytes = key.Length;
             }
@@ -55,7 +58,7 @@ public sealed unsafe class RangeCursor : IRangeCursor
     }
 
     /// <summary>Valid until the cursor moves.</summary>
-    public ReadOnlySpan<byte> Value => PositionedIterator.GetValueSpan();
+    public ReadOnlySpan<byte> Value => IteratorAccessors.Value(PositionedIterator);
 
     // RocksDbSharp checks neither of these two conditions, and RocksDB would crash the process.
     private Iterator OpenIterator => _iterator ?? throw new ObjectDisposedException(nameof(RangeCursor));
@@ -83,12 +86,13 @@ public sealed unsafe class RangeCursor : IRangeCursor
         _isAtKey = false;
         _key = null;
         iterator.Dispose();
+        _options.Dispose();
         _engine.Gate.Exit();
     }
 
     private void NoteMove(Iterator iterator)
     {
-        _isAtKey = iterator.Valid();
+        _isAtKey = IteratorAccessors.Valid(iterator);
         _key = null;
     }
 }

@@ -7,10 +7,8 @@ namespace TiKvActors.Storage.Engines;
 internal static class RocksDbExtensions
 {
     /// <summary>Returns an iterator over the keys in [start, end).</summary>
-    /// <param name="options">Belong to the iterator from now on, because it reads its bounds from them.</param>
-    public static Iterator NewRangeIterator(
-        this RocksDb db, byte[] start, byte[] end, ColumnFamilyHandle? family = null, ReadOptions? options = null) =>
-        db.NewIterator(family, (options ?? new ReadOptions()).SetIterateLowerBound(start).SetIterateUpperBound(end));
+    public static Iterator NewRangeIterator(this RocksDb db, byte[] start, byte[] end, ColumnFamilyHandle? family = null) =>
+        db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
 
     /// <summary>
     /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which takes a failed read for the end of
