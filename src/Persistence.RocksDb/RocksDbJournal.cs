@@ -29,7 +29,7 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         string persistenceId, long fromSequenceNr, CancellationToken cancellationToken)
     {
         var journal = _storage.Engines.Journal;
-        await journal.Settled();
+        await journal.WhenDurable();
         return await _reads.Run(() => journal.ReadHighestSequenceNr(persistenceId));
     }
 
@@ -38,7 +38,7 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         Action<IPersistentRepresentation> recoveryCallback)
     {
         var journal = _storage.Engines.Journal;
-        await journal.Settled();
+        await journal.WhenDurable();
         var (from, left) = (fromSequenceNr, max);
         // Read in chunks, so that a long log neither pins old table files nor delays other recoveries.
         while (left > 0 && from <= toSequenceNr)
@@ -78,7 +78,7 @@ public sealed class RocksDbJournal : AsyncWriteJournal
     protected override async Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
     {
         var journal = _storage.Engines.Journal;
-        await journal.Settled();
+        await journal.WhenDurable();
         var deleted = await _reads.Run(() => journal.DeleteEventsToAsync(persistenceId, toSequenceNr));
         await deleted;
     }

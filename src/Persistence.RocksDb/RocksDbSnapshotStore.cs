@@ -27,7 +27,7 @@ public sealed class RocksDbSnapshotStore : SnapshotStore
         string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken)
     {
         var journal = _storage.Engines.Journal;
-        await journal.Settled();
+        await journal.WhenDurable();
         return await _reads.Run(() =>
         {
             if (journal.ReadSnapshot(
@@ -62,7 +62,7 @@ public sealed class RocksDbSnapshotStore : SnapshotStore
     private async Task Delete(string persistenceId, long minSequenceNr, long maxSequenceNr, Func<StoredSnapshot, bool> fits)
     {
         var journal = _storage.Engines.Journal;
-        await journal.Settled();
+        await journal.WhenDurable();
         var deleted = await _reads.Run(() => journal.DeleteSnapshotsAsync(persistenceId, minSequenceNr, maxSequenceNr, fits));
         await deleted;
     }

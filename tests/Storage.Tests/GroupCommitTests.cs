@@ -26,11 +26,11 @@ public class GroupCommitTests
     public async Task Settled_waits_for_submitted_writes_and_writes_nothing()
     {
         using var disk = new Disk();
-        Assert.True(disk.Commits.Settled().IsCompletedSuccessfully);
+        Assert.True(disk.Commits.WhenDurable().IsCompletedSuccessfully);
         disk.Block();
         var write = disk.Submit("a");
         await disk.Arrived;
-        var settled = disk.Commits.Settled();
+        var settled = disk.Commits.WhenDurable();
         Assert.False(settled.IsCompleted);
         disk.Release();
         await settled.WaitAsync(Patience);
@@ -46,12 +46,12 @@ public class GroupCommitTests
         var writing = disk.Submit("writing");
         await disk.Arrived;
         var waiting = disk.Submit("waiting");
-        var settled = disk.Commits.Settled();
+        var settled = disk.Commits.WhenDurable();
         disk.Fail(new IOException("no space left"));
         foreach (var task in new[] { writing, waiting, settled })
             Assert.Contains("no space left", (await Assert.ThrowsAsync<JournalFailedException>(() => task.WaitAsync(Patience))).Message);
         await Assert.ThrowsAsync<JournalFailedException>(() => disk.Submit("later"));
-        await Assert.ThrowsAsync<JournalFailedException>(() => disk.Commits.Settled());
+        await Assert.ThrowsAsync<JournalFailedException>(() => disk.Commits.WhenDurable());
         Assert.IsType<IOException>((await disk.Failure.WaitAsync(Patience)).InnerException);
         Assert.Empty(disk.BatchSizes);
     }

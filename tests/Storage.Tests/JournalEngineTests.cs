@@ -159,7 +159,7 @@ public sealed class JournalEngineTests : IDisposable
         Assert.Contains("no space left", failure.Message);
         _store.FailPoints.Clear(FailPoints.JournalCommit);
         await Assert.ThrowsAsync<JournalFailedException>(() => Append("b", 1));
-        await Assert.ThrowsAsync<JournalFailedException>(() => _store.Engines.Journal.Settled());
+        await Assert.ThrowsAsync<JournalFailedException>(() => _store.Engines.Journal.WhenDurable());
         _store.Reopen();
         Assert.Equal([1], Numbers("a"));
         await Append("a", 2);

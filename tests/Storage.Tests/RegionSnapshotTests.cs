@@ -145,7 +145,7 @@ public sealed class RegionSnapshotTests : IDisposable
         var record = data.ReadApplyingSnapshot(Region);
         Assert.NotNull(record);
         Assert.Equal(9ul, record.HardState.Term);
-        StagedSnapshot.DeleteAllBut(data, new HashSet<ulong> { Region });
+        StagedSnapshot.DeleteAllExcept(data, new HashSet<ulong> { Region });
         using var found = StagedSnapshot.Find(data, Region, record.Snapshot.Index, record.Snapshot.Term);
         Assert.NotNull(found);
         SnapshotInstallation.Finish(data, Region, found);
@@ -169,7 +169,7 @@ public sealed class RegionSnapshotTests : IDisposable
         }
         _receiver.Reopen();
         Assert.Null(StagedSnapshot.Find(_receiver.Engines.Data, Region, 40, 6));
-        StagedSnapshot.DeleteAllBut(_receiver.Engines.Data, new HashSet<ulong>());
+        StagedSnapshot.DeleteAllExcept(_receiver.Engines.Data, new HashSet<ulong>());
         Assert.Empty(Directory.GetDirectories(_receiver.Engines.Data.StagingFolder));
     }
 

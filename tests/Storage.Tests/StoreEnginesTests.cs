@@ -161,7 +161,7 @@ public sealed class StoreEnginesTests : IDisposable
     public void Full_disk_is_reported_with_its_free_space()
     {
         var cause = new IOException("No space left on device : '/pid'");
-        var error = Assert.Throws<StorageException>(() => DiskErrors.Translated<int>(_store.Directory, () => throw cause));
+        var error = Assert.Throws<StorageException>(() => DiskErrors.TranslateErrors<int>(_store.Directory, () => throw cause));
         Assert.Matches($@"^the disk of {_store.Directory} \(/.*\) is full: \d+ bytes free, .*Free some space, then start again$", error.Message);
         Assert.Same(cause, error.InnerException);
     }

@@ -463,7 +463,7 @@ internal sealed partial class PeerShell
             }
 
             _peer.Scheduler.DecisionFailed(request, $"region {_start.RegionId} could not be read: {failure.Message}");
-            if (DiskErrors.IsOfThisStore(failure))
+            if (DiskErrors.IsLocal(failure))
                 broken = failure;
         }
 

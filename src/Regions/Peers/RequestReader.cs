@@ -20,7 +20,7 @@ internal static class RequestReader
         {
             events.ReadFailed(task.Region.Id, task.Request.GetType().Name, e);
             task.Request.FailRead($"region {task.Region.Id} could not be read: {e.Message}");
-            return DiskErrors.IsOfThisStore(e) ? new PeerMessage.ReadFailed(e) : null;
+            return DiskErrors.IsLocal(e) ? new PeerMessage.ReadFailed(e) : null;
         }
     }
 

@@ -43,7 +43,7 @@ internal static class PeerStates
         }
 
         var installing = peers.Where(p => p.State!.State == PeerState.Applying).Select(p => p.RegionId);
-        engine.DeleteStagedBut(installing.Append(MetaRegion.Id).ToHashSet());
+        engine.DeleteStagedExcept(installing.Append(MetaRegion.Id).ToHashSet());
         engine.FailPoints.Hit(StoreFailPoints.Loaded);
         return new StoreStates(peers, tombstones, merged);
     }

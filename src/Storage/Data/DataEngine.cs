@@ -136,7 +136,7 @@ public sealed partial class DataEngine : IDataEngine
 
     IStagedSnapshot? IDataEngine.FindStaged(ulong regionId, ulong index, ulong term) => StagedSnapshot.Find(this, regionId, index, term);
 
-    void IDataEngine.DeleteStagedBut(IReadOnlySet<ulong> regionIds) => StagedSnapshot.DeleteAllBut(this, regionIds);
+    void IDataEngine.DeleteStagedExcept(IReadOnlySet<ulong> regionIds) => StagedSnapshot.DeleteAllExcept(this, regionIds);
 
     IRegionSnapshotReader IDataEngine.OpenRegionSnapshot(ulong regionId) => new RegionSnapshotReader(this, regionId);
 

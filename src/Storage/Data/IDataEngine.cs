@@ -41,8 +41,8 @@ public interface IDataEngine
     /// <inheritdoc cref="StagedSnapshot.Find"/>
     IStagedSnapshot? FindStaged(ulong regionId, ulong index, ulong term);
 
-    /// <inheritdoc cref="StagedSnapshot.DeleteAllBut"/>
-    void DeleteStagedBut(IReadOnlySet<ulong> regionIds);
+    /// <inheritdoc cref="StagedSnapshot.DeleteAllExcept"/>
+    void DeleteStagedExcept(IReadOnlySet<ulong> regionIds);
 
     /// <summary>Opens a reader for the region's current rows, which it returns in chunks of limited size.</summary>
     /// <exception cref="InvalidOperationException">The region has no peer in state Normal on this store.</exception>

@@ -54,7 +54,7 @@ public sealed class StagedSnapshot : IStagedSnapshot
     /// <summary>
     /// Deletes everything that is staged for regions other than the given ones. After a restart nothing else refers to these files.
     /// </summary>
-    public static void DeleteAllBut(DataEngine engine, IReadOnlySet<ulong> regionIds)
+    public static void DeleteAllExcept(DataEngine engine, IReadOnlySet<ulong> regionIds)
     {
         if (!Directory.Exists(engine.StagingFolder))
             return;

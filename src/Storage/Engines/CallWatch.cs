@@ -20,7 +20,7 @@ internal sealed class CallWatch : IDisposable
         _limit = limit;
         _time = time;
         _stuck = stuck;
-        _timer = time.CreateTimer(_ => Look(), null, limit / 4, limit / 4);
+        _timer = time.CreateTimer(_ => CheckOldestCall(), null, limit / 4, limit / 4);
     }
 
     /// <returns>The number of the call, for <see cref="End"/>.</returns>
@@ -35,7 +35,7 @@ internal sealed class CallWatch : IDisposable
 
     public void Dispose() => _timer.Dispose();
 
-    private void Look()
+    private void CheckOldestCall()
     {
         var oldest = TimeSpan.Zero;
         foreach (var (_, started) in _started)

@@ -6,9 +6,12 @@ namespace TiKvActors.Storage.Engines;
 /// <summary>The first damage in a log file.</summary>
 /// <param name="Offset">The position of the first record that can't be read.</param>
 /// <param name="NextRecord">The position of the next intact record after the damage; null if there is none.</param>
-/// <param name="WasWhole">True if the damaged record was written completely and has changed since. An interrupted write can't cause that.</param>
+/// <param name="HasFlippedBit">
+/// True if the damaged record was written completely and has changed since. An interrupted write can't cause that.
+/// </param>
 /// <param name="HangsRocksDb">True if RocksDB would never finish reading the damaged record.</param>
-internal sealed record LogDamage(string File, long Offset, long FileBytes, string What, long? NextRecord, bool WasWhole, bool HangsRocksDb);
+internal sealed record LogDamage(
+    string File, long Offset, long FileBytes, string What, long? NextRecord, bool HasFlippedBit, bool HangsRocksDb);
 
 /// <summary>
 /// Reads RocksDB's write-ahead logs, and its MANIFEST, which has the same format, to distinguish a torn end from damage. RocksDB's recovery
@@ -53,7 +56,7 @@ internal static class WriteAheadLog
         {
             if (Check(files[i]) is not { } damage)
                 continue;
-            if ((Contradiction(damage) ?? (i < files.Count - 1 ? $"the newer log {Path.GetFileName(files[i + 1])} exists" : null)) is { } why)
+            if ((WhyNotTorn(damage) ?? (i < files.Count - 1 ? $"the newer log {Path.GetFileName(files[i + 1])} exists" : null)) is { } why)
                 throw Refusal(damage, $"{why}: acknowledged entries are lost");
             DurableFile.Cut(damage.File, damage.Offset);
             return damage;
@@ -104,7 +107,7 @@ internal static class WriteAheadLog
         if (!File.Exists(manifest))
             throw new CorruptionException(current, $"the file names {name}, which does not exist. {CorruptionException.Remedy}");
         CutZeroedEnd(manifest);
-        if (Check(manifest) is { } damage && (Contradiction(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } why)
+        if (Check(manifest) is { } damage && (WhyNotTorn(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } why)
             throw Refusal(damage, $"{why}: it is unknown which files belong to the store");
     }
 
@@ -135,12 +138,12 @@ internal static class WriteAheadLog
             }
 
             var what = Read(bytes, at, out var type, out var length);
-            var wasWhole = what is not null && WasWhole(bytes, at);
-            what ??= OutOfPlace(type, record is not null);
+            var hasFlippedBit = what is not null && HasFlippedBit(bytes, at);
+            what ??= CheckFragmentOrder(type, record is not null);
             if (what is not null)
             {
                 var next = NextRecord(bytes, type is Fragment.Full or Fragment.First ? at : at + 1);
-                return new LogDamage(file, record ?? at, bytes.Length, what, next, wasWhole, HangsRocksDb(bytes, at));
+                return new LogDamage(file, record ?? at, bytes.Length, what, next, hasFlippedBit, HangsRocksDb(bytes, at));
             }
 
             record = type switch
@@ -156,10 +159,10 @@ internal static class WriteAheadLog
     }
 
     /// <returns>The reason why the damage can't come from an interrupted write; null if it may.</returns>
-    private static string? Contradiction(LogDamage damage) => damage switch
+    private static string? WhyNotTorn(LogDamage damage) => damage switch
     {
         { NextRecord: { } next } => $"another record begins at offset {next}",
-        { WasWhole: true } => "only one bit is wrong, so the record had been written completely",
+        { HasFlippedBit: true } => "only one bit is wrong, so the record had been written completely",
         _ => null,
     };
 
@@ -192,7 +195,7 @@ internal static class WriteAheadLog
         return null;
     }
 
-    private static string? OutOfPlace(Fragment type, bool isWithinRecord) => type switch
+    private static string? CheckFragmentOrder(Fragment type, bool isWithinRecord) => type switch
     {
         Fragment.Full or Fragment.First or Fragment.Predecessor when isWithinRecord => "the record has no end",
         Fragment.Middle or Fragment.Last when !isWithinRecord => "the record has no beginning",
@@ -220,7 +223,7 @@ internal static class WriteAheadLog
     /// Returns true if exactly one bit of the fragment is wrong. An interrupted write looks like that about as rarely as it has the right
     /// checksum by chance.
     /// </summary>
-    private static bool WasWhole(byte[] bytes, long at)
+    private static bool HasFlippedBit(byte[] bytes, long at)
     {
         var left = Math.Min(bytes.Length - at, BlockBytes - at % BlockBytes);
         if (left < HeaderBytes)

@@ -82,7 +82,7 @@ internal sealed class GroupCommit : IDisposable
     }
 
     /// <summary>Completes when everything submitted before is durable, and fails if those writes fail. Writes nothing itself.</summary>
-    public Task Settled()
+    public Task WhenDurable()
     {
         lock (_gate)
         {
@@ -171,7 +171,7 @@ internal sealed class GroupCommit : IDisposable
             _counters = _counters.Add(batch.Requests, batch.Events, batch.Bytes);
             _slowScore.Record(_time.GetElapsedTime(batch.StartedAt), _time.GetElapsedTime(_origin));
             done = batch.Done;
-            _spare = batch.Emptied(KeptBatchBytes);
+            _spare = batch.Reset(KeptBatchBytes);
         }
         done.SetResult();
         return true;
@@ -225,7 +225,7 @@ internal sealed class GroupCommit : IDisposable
 
         public long StartedAt { get; set; }
 
-        public Batch Emptied(long keptBytes)
+        public Batch Reset(long keptBytes)
         {
             if (Bytes > keptBytes)
             {

@@ -20,10 +20,10 @@ public sealed partial class JournalEngine
     public Task PurgeAsync(string persistenceId)
     {
         if (!_numbers.TryGetValue(persistenceId, out var number))
-            return Settled();
+            return WhenDurable();
         return _commits.Submit((Engine: this, persistenceId, number), static (batch, s) =>
         {
-            if (!s.Engine.IsStill(s.persistenceId, s.number))
+            if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
                 return;
             batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number + 1, 0));
             batch.DeleteRange(Keys.Snapshot(s.number, 0), Keys.Snapshot(s.number + 1, 0));
@@ -73,7 +73,7 @@ public sealed partial class JournalEngine
 
     /// <summary>
     /// Returns the highest sequence number ever stored for the id, or 0 for an unknown id. Sees only durable events: await
-    /// <see cref="Settled"/> first.
+    /// <see cref="WhenDurable"/> first.
     /// </summary>
     internal long ReadHighestSequenceNr(string persistenceId) => Use(() =>
     {
@@ -88,7 +88,7 @@ public sealed partial class JournalEngine
 
     /// <summary>
     /// Deletes all events up to and including <paramref name="toSequenceNr"/>, but remembers the highest sequence number. Await
-    /// <see cref="Settled"/> first.
+    /// <see cref="WhenDurable"/> first.
     /// </summary>
     internal Task DeleteEventsToAsync(string persistenceId, long toSequenceNr)
     {
@@ -102,7 +102,7 @@ public sealed partial class JournalEngine
         return _commits.Submit((Engine: this, persistenceId, number, head), static (batch, s) =>
         {
             // Don't write the head of a purged number: it would hide the first events of the next id that gets the same number.
-            if (!s.Engine.IsStill(s.persistenceId, s.number))
+            if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
                 return;
             var merged = s.Engine._heads.AddOrUpdate(s.number, s.head, (_, known) => known.Merge(s.head));
             batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number, merged.DeletedTo + 1));
@@ -129,7 +129,7 @@ public sealed partial class JournalEngine
     /// <summary>
     /// Returns false if the id was purged after the caller looked up its number. Call it only under the lock of the group commit.
     /// </summary>
-    private bool IsStill(string persistenceId, ulong number) => _numbers.TryGetValue(persistenceId, out var now) && now == number;
+    private bool StillHasNumber(string persistenceId, ulong number) => _numbers.TryGetValue(persistenceId, out var now) && now == number;
 
     /// <summary>Returns the head of a persistence id's events. May read the database, so call it only inside the gate.</summary>
     private JournalHead HeadOf(ulong number) => _heads.GetOrAdd(number, static (n, engine) =>

@@ -14,7 +14,7 @@ public sealed partial class JournalEngine
 
     /// <summary>
     /// Returns the newest snapshot for which <paramref name="fits"/> is true, with a sequence number within the inclusive bounds; null if
-    /// there is none. Await <see cref="Settled"/> first.
+    /// there is none. Await <see cref="WhenDurable"/> first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     internal StoredSnapshot? ReadSnapshot(string persistenceId, long minSequenceNr, long maxSequenceNr, Func<StoredSnapshot, bool> fits)
@@ -27,18 +27,18 @@ public sealed partial class JournalEngine
 
     /// <summary>
     /// Deletes the snapshots for which <paramref name="fits"/> is true, with a sequence number within the inclusive bounds. Await
-    /// <see cref="Settled"/> first.
+    /// <see cref="WhenDurable"/> first.
     /// </summary>
     internal Task DeleteSnapshotsAsync(string persistenceId, long minSequenceNr, long maxSequenceNr, Func<StoredSnapshot, bool> fits)
     {
         if (!_numbers.TryGetValue(persistenceId, out var number))
             return Task.CompletedTask;
-        var doomed = ReadSnapshots(persistenceId, minSequenceNr, maxSequenceNr).Where(fits).Select(s => s.SequenceNr).ToArray();
-        if (doomed.Length == 0)
+        var sequenceNrs = ReadSnapshots(persistenceId, minSequenceNr, maxSequenceNr).Where(fits).Select(s => s.SequenceNr).ToArray();
+        if (sequenceNrs.Length == 0)
             return Task.CompletedTask;
-        return _commits.Submit((number, doomed), static (batch, s) =>
+        return _commits.Submit((number, sequenceNrs), static (batch, s) =>
         {
-            foreach (var sequenceNr in s.doomed)
+            foreach (var sequenceNr in s.sequenceNrs)
                 batch.Delete(Keys.Snapshot(s.number, sequenceNr));
         }, 0, 0);
     }

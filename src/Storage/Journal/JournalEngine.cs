@@ -87,7 +87,7 @@ public sealed partial class JournalEngine
     internal int ReplayChunkEvents { get; }
 
     /// <summary>Completes when everything submitted before is durable.</summary>
-    public Task Settled() => _commits.Settled();
+    public Task WhenDurable() => _commits.WhenDurable();
 
     internal void WriteIdentity(StoreIdentity identity)
     {

@@ -81,7 +81,7 @@ public sealed class ClearedRanges(int minKeys = 64)
             _recent.Enqueue((index, key));
             foreach (var search in _searches)
                 search.Note(key);
-            TakeOut(key);
+            RemoveKey(key);
         }
     }
 
@@ -195,7 +195,7 @@ public sealed class ClearedRanges(int minKeys = 64)
         }
     }
 
-    private void TakeOut(byte[] key)
+    private void RemoveKey(byte[] key)
     {
         if (Find(key) is not (>= 0 and var at))
             return;
@@ -204,9 +204,9 @@ public sealed class ClearedRanges(int minKeys = 64)
         _ranges.RemoveAt(at);
         if (half.Keys < minKeys)
             return;
-        var behind = MvccKeys.EndOf(key);
-        if (behind.AsSpan().SequenceCompareTo(whole.End) < 0)
-            _ranges.Insert(at, half with { Start = behind });
+        var afterKey = MvccKeys.EndOf(key);
+        if (afterKey.AsSpan().SequenceCompareTo(whole.End) < 0)
+            _ranges.Insert(at, half with { Start = afterKey });
         if (key.AsSpan().SequenceCompareTo(whole.Start) > 0)
             _ranges.Insert(at, half with { End = key });
     }

@@ -6,9 +6,9 @@ namespace TiKvActors.Storage.Mvcc;
 /// Remembers the timestamps of the newest write records, of any kind, that the peers of a store have proposed. Keys are hashed to a fixed
 /// number of slots, so the timestamp returned for a key may be too high, but never too low. Thread-safe.
 /// </summary>
-public sealed class ProposedWrites(int places)
+public sealed class ProposedWrites(int slots)
 {
-    private readonly ulong[] _newest = new ulong[places];
+    private readonly ulong[] _newest = new ulong[slots];
 
     /// <param name="versioned">A key of column family write.</param>
     public void Add(ReadOnlySpan<byte> versioned)
@@ -16,7 +16,7 @@ public sealed class ProposedWrites(int places)
         // In API mode V1 this column family may also contain raw keys.
         if (versioned.Length <= MvccKeys.TimestampBytes)
             return;
-        ref var newest = ref PlaceOf(MvccKeys.RegionKeyOf(versioned));
+        ref var newest = ref SlotOf(MvccKeys.RegionKeyOf(versioned));
         var timestamp = MvccKeys.TimestampOf(versioned);
         for (var seen = Volatile.Read(ref newest); seen < timestamp;)
         {
@@ -27,9 +27,9 @@ public sealed class ProposedWrites(int places)
         }
     }
 
-    internal ulong NewestOf(ReadOnlySpan<byte> key) => Volatile.Read(ref PlaceOf(key));
+    internal ulong NewestOf(ReadOnlySpan<byte> key) => Volatile.Read(ref SlotOf(key));
 
-    private ref ulong PlaceOf(ReadOnlySpan<byte> key) => ref _newest[KeyFingerprint.Of(key) % (ulong)_newest.Length];
+    private ref ulong SlotOf(ReadOnlySpan<byte> key) => ref _newest[KeyFingerprint.Of(key) % (ulong)_newest.Length];
 }
 
 /// <summary>

@@ -84,7 +84,7 @@ public sealed partial class MvccReader(IDataSnapshot snapshot, IReadOnlyDictiona
                 case LockEffect.Blocks:
                     return SnapshotRow.Failed(view.ErrorOf(key, found));
                 case LockEffect.ReadThrough:
-                    return new SnapshotRow(ReadHeld(snapshot, key, found));
+                    return new SnapshotRow(ReadLockedValue(snapshot, key, found));
             }
         }
 
@@ -107,7 +107,7 @@ public sealed partial class MvccReader(IDataSnapshot snapshot, IReadOnlyDictiona
         put.IsValueInDefault ? ReadLongValue(snapshot, key, put.StartTs) : ByteString.CopyFrom(put.ShortValue);
 
     /// <summary>Returns the value that the lock's transaction has put; null if the transaction deletes the key.</summary>
-    internal static ByteString? ReadHeld(IDataSnapshot snapshot, ReadOnlySpan<byte> key, LockRecord found) =>
+    internal static ByteString? ReadLockedValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, LockRecord found) =>
         found.Kind == LockKind.Put ? found.ShortValue ?? ReadLongValue(snapshot, key, found.StartTs) : null;
 
     internal static ByteString ReadLongValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, ulong startTs)

@@ -244,7 +244,7 @@ public sealed class SnapshotScanner : IDisposable
                 Row = SnapshotRow.Failed(_view.ErrorOf(Key, found));
                 return true;
             case LockEffect.ReadThrough:
-                var value = _keysOnly && found.Kind == LockKind.Put ? ByteString.Empty : MvccReader.ReadHeld(_snapshot, Key, found);
+                var value = _keysOnly && found.Kind == LockKind.Put ? ByteString.Empty : MvccReader.ReadLockedValue(_snapshot, Key, found);
                 Row = new SnapshotRow(value);
                 return true;
             default:

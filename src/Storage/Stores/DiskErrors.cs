@@ -17,7 +17,7 @@ public static class DiskErrors
     /// Returns true if another store may be able to answer the read. That isn't so if the content of a row makes no sense, because all
     /// replicas have written the same.
     /// </summary>
-    public static bool IsOfThisStore(Exception e) => e is RocksDbException;
+    public static bool IsLocal(Exception e) => e is RocksDbException;
 
     /// <summary>Returns true if a file is damaged or missing. Retrying does not help then.</summary>
     /// <param name="e">The exception; its inner exceptions are checked, too.</param>
@@ -28,7 +28,7 @@ public static class DiskErrors
     /// <param name="place">The directory, in case the error's message names no file.</param>
     /// <exception cref="CorruptionException">A file is damaged or missing.</exception>
     /// <exception cref="StorageException">The disk has another error.</exception>
-    internal static T Translated<T>(string place, Func<T> open)
+    internal static T TranslateErrors<T>(string place, Func<T> open)
     {
         try
         {

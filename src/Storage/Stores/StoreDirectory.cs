@@ -60,7 +60,7 @@ internal sealed class StoreDirectory : IDisposable
         }
         catch (IOException e) when (e is not (DirectoryNotFoundException or FileNotFoundException))
         {
-            throw new DirectoryInUseException(path, Holder(path), e);
+            throw new DirectoryInUseException(path, DescribeLockOwner(path), e);
         }
         try
         {
@@ -133,7 +133,7 @@ internal sealed class StoreDirectory : IDisposable
 
     private static string PidFile(string root) => Path.Combine(root, "pid");
 
-    private static string Holder(string root)
+    private static string DescribeLockOwner(string root)
     {
         try
         {

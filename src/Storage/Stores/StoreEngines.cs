@@ -33,10 +33,10 @@ public sealed class StoreEngines : IDisposable
         Settings = options.Settings;
         FailPoints = options.FailPoints;
         var cache = options.BlockCache ?? new SharedBlockCache(options.Settings.BlockCacheBytes);
-        Data = DiskErrors.Translated(directory.Data, () => new DataEngine(directory.Data, directory.Staging, cache, options));
+        Data = DiskErrors.TranslateErrors(directory.Data, () => new DataEngine(directory.Data, directory.Staging, cache, options));
         try
         {
-            Journal = DiskErrors.Translated(directory.Raft, () => new JournalEngine(directory.Raft, cache, options));
+            Journal = DiskErrors.TranslateErrors(directory.Raft, () => new JournalEngine(directory.Raft, cache, options));
         }
         catch
         {
@@ -103,7 +103,7 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="CorruptionException"/>
     /// <exception cref="StorageException">The disk failed, or is full.</exception>
     public static StoreEngines Open(string path, StoreEnginesOptions? options = null) =>
-        DiskErrors.Translated(path, () => OpenLocked(StoreDirectory.Lock(path), options ?? new StoreEnginesOptions()));
+        DiskErrors.TranslateErrors(path, () => OpenLocked(StoreDirectory.Lock(path), options ?? new StoreEnginesOptions()));
 
     private static StoreEngines OpenLocked(StoreDirectory directory, StoreEnginesOptions options)
     {

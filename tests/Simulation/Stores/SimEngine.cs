@@ -84,7 +84,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
             : null;
     }
 
-    public void DeleteStagedBut(IReadOnlySet<ulong> regionIds)
+    public void DeleteStagedExcept(IReadOnlySet<ulong> regionIds)
     {
         CheckOpen();
         foreach (var old in disk.Staging.Keys.Where(f => !regionIds.Contains(f.RegionId)).ToList())
