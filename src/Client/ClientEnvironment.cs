@@ -40,7 +40,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
             ClientEvents.Listener.Write(ClientEvents.AnswerLost, null);
     }
 
-    public override string? ComplaintIn(IRegionResponse response)
+    public override string? RefusalIn(IRegionResponse response)
     {
         var text = response switch
         {
@@ -70,13 +70,13 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
 
     public override Exception TimedOut(CallTimeout timeout)
     {
-        var (operation, limit, tries, (problem, text, _), inquiry) = timeout;
+        var (operation, limit, tries, (problem, text, _), replicas) = timeout;
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";
         return problem switch
         {
             // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable PD.
-            _ when problem == Problem.NoLeader || inquiry.LacksQuorum => new RegionUnavailableException(
-                $"{operation} did not finish within {limit} ({tries}): {inquiry}. "
+            _ when problem == Problem.NoLeader || replicas.LacksQuorum => new RegionUnavailableException(
+                $"{operation} did not finish within {limit} ({tries}): {replicas}. "
                 + "A region needs a majority of its voters: are enough stores running?"),
             Problem.ServerIsBusy => new ServerIsBusyException($"{message}: send fewer requests at a time, or increase the timeout"),
             Problem.DiskFull =>

@@ -11,7 +11,7 @@ public sealed partial class RawApi
     /// <summary>The estimated size of a pair in a request, in addition to its key and value.</summary>
     private const int PairOverheadBytes = 16;
 
-    private const string PartlyDone = " (some of its keys may have been written)";
+    private const string PartialWriteNote = " (some of its keys may have been written)";
 
     /// <summary>Reads the values of several keys.</summary>
     /// <returns>The value of each key, in the order of the keys; null for absent keys.</returns>
@@ -58,7 +58,7 @@ public sealed partial class RawApi
             last.Select(e => new ShareItem(e.Value, e.Key, e.Key.Length + pairs[e.Value].Value.Length + PairOverheadBytes)).ToList();
 
         KvPair Pair(ShareItem item) => new() { Key = item.RequestKey, Value = ByteString.CopyFrom(pairs[item.Index].Value.Span) };
-        var call = Start(new Operation($"batch put of {pairs.Count} pairs{PartlyDone}"), CallKind.IdempotentWrite, cancellation);
+        var call = Start(new Operation($"batch put of {pairs.Count} pairs{PartialWriteNote}"), CallKind.IdempotentWrite, cancellation);
         await new RegionShares(_router, _cluster.Environment).RunAsync(call, items, async (part, region, share) =>
         {
             var response = await _router.TryAsync<RawBatchPutResponse>(part, region, () =>
@@ -82,7 +82,7 @@ public sealed partial class RawApi
     public async Task BatchDeleteAsync(IReadOnlyList<ReadOnlyMemory<byte>> keys, CancellationToken cancellation = default)
     {
         var items = ItemsOf(keys);
-        var call = Start(new Operation($"batch delete of {keys.Count} keys{PartlyDone}"), CallKind.IdempotentWrite, cancellation);
+        var call = Start(new Operation($"batch delete of {keys.Count} keys{PartialWriteNote}"), CallKind.IdempotentWrite, cancellation);
         await new RegionShares(_router, _cluster.Environment).RunAsync(call, items, async (part, region, share) =>
         {
             var response = await _router.TryAsync<RawBatchDeleteResponse>(

@@ -14,7 +14,8 @@ public sealed partial class RawApi
     /// <exception cref="UndeterminedException">Answers were lost: some of the keys may have been deleted.</exception>
     public async Task DeleteRangeAsync(ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, CancellationToken cancellation = default)
     {
-        var call = Start(new Operation($"delete of range {Describe(start, end)}{PartlyDone}"), CallKind.IdempotentWrite, cancellation);
+        var call = Start(
+            new Operation($"delete of range {Describe(start, end)}{PartialWriteNote}"), CallKind.IdempotentWrite, cancellation);
         await ForEachRegionAsync<RawDeleteRangeResponse>(
             call, start, end, (from, to) => new RawDeleteRangeRequest { StartKey = from, EndKey = to }, _ => { }).ConfigureAwait(false);
     }

@@ -68,12 +68,12 @@ public sealed partial class RawApi
             RawScanRequest Page() => cursor.NextPage(region, new RawScanRequest { Limit = limit, KeyOnly = options.KeysOnly });
             if (await _router.TryAsync<RawScanResponse>(call, region, Page).ConfigureAwait(false) is not { } page)
             {
-                if (call.MetBusyStore)
-                    size.WasRefused();
+                if (call.FailedOnBusyStore)
+                    size.RecordRefusal();
                 continue;
             }
 
-            size.Took(page.Kvs);
+            size.RecordPage(page.Kvs);
             cursor.Advance(region, page, limit);
             return page;
         }

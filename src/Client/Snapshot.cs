@@ -48,14 +48,14 @@ public sealed class Snapshot : IDisposable
     {
         var requestKey = _cluster.RequestKey(key);
         var call = _cluster.Start(new Operation("get of key", key), CallKind.Read, cancellation);
-        await FixAsync(call).ConfigureAwait(false);
+        await EnsureTimestampAsync(call).ConfigureAwait(false);
         var replicas = ChooseReplicas();
         while (true)
         {
             var response = await _cluster.Router.SendAsync<GetResponse>(
                 call, requestKey, () => new GetRequest { Context = NewContext(), Key = requestKey, Version = Timestamp }, replicas)
                 .ConfigureAwait(false);
-            if (!await MeetsLocksAsync(call, [response.Error]).ConfigureAwait(false))
+            if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
                 return response.NotFound ? null : response.Value.ToByteArray();
         }
     }
@@ -69,7 +69,7 @@ public sealed class Snapshot : IDisposable
         var items = keys.Select((key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)).ToList();
         var values = new byte[]?[keys.Count];
         var call = _cluster.Start(new Operation("batch get of", Count: keys.Count), CallKind.Read, cancellation);
-        await FixAsync(call).ConfigureAwait(false);
+        await EnsureTimestampAsync(call).ConfigureAwait(false);
         var replicas = ChooseReplicas();
         await _cluster.Shares.RunAsync(call, items, async (part, region, share) =>
         {
@@ -81,7 +81,7 @@ public sealed class Snapshot : IDisposable
             }, replicas).ConfigureAwait(false);
             if (response is null)
                 return share;
-            if (await MeetsLocksAsync(part, [response.Error, .. response.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
+            if (await TryResolveLocksAsync(part, [response.Error, .. response.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
                 return share;
             ShareItem.TakeValues(share, response.Pairs, values);
             return [];
@@ -105,7 +105,7 @@ public sealed class Snapshot : IDisposable
 
     /// <summary>Sets the snapshot's timestamp to the present time, unless it has one already.</summary>
     /// <returns>The timestamp of the snapshot.</returns>
-    internal async ValueTask<ulong> FixAsync(Call call)
+    internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
     {
         if (Timestamp != 0)
             return Timestamp;
@@ -120,7 +120,7 @@ public sealed class Snapshot : IDisposable
         ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, ScanOptions options, int expected,
         [EnumeratorCancellation] CancellationToken cancellation)
     {
-        await FixAsync(_cluster.Start(new Operation("starting a scan"), CallKind.Read, cancellation)).ConfigureAwait(false);
+        await EnsureTimestampAsync(_cluster.Start(new Operation("starting a scan"), CallKind.Read, cancellation)).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
         _cluster.SafePoints.Hold(Timestamp);
         try
@@ -158,23 +158,23 @@ public sealed class Snapshot : IDisposable
                 KeyOnly = options.KeysOnly,
                 Version = Timestamp,
             }), replicas).ConfigureAwait(false);
-            if (page is null && call.MetBusyStore)
-                size.WasRefused();
-            if (page is null || await MeetsLocksAsync(call, [page.Error, .. page.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
+            if (page is null && call.FailedOnBusyStore)
+                size.RecordRefusal();
+            if (page is null || await TryResolveLocksAsync(call, [page.Error, .. page.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
                 continue;
-            size.Took(page.Pairs);
+            size.RecordPage(page.Pairs);
             cursor.Advance(region, page, limit);
             return page.Pairs;
         }
     }
 
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>
-    private async Task<bool> MeetsLocksAsync(Call call, IEnumerable<KeyError?> errors)
+    private async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
     {
         var locks = KeyErrors.LocksIn(errors, call, _cluster.Keys);
         if (locks.Count == 0)
             return false;
-        await _cluster.Locks.LetReadPassAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
+        await _cluster.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
         return true;
     }
 

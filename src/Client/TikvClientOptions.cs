@@ -119,7 +119,7 @@ public sealed record TikvClientOptions
     public Random Random { get; init; } = Random.Shared;
 
     /// <exception cref="InvalidRequestException">A value is out of its range; the message names it.</exception>
-    internal TikvClientOptions Checked()
+    internal TikvClientOptions Validated()
     {
         foreach (var (name, time) in new[]
         {

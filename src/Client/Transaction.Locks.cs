@@ -40,7 +40,7 @@ public sealed partial class Transaction
     private async Task LockMissingAsync(IEnumerable<ByteString> requestKeys, TimeSpan? wait, bool latest, CancellationToken cancellation)
     {
         var missing = requestKeys.Distinct().Where(key => _writes.Find(key) is not { IsLocked: true }).ToList();
-        _writes.CheckRoom(missing);
+        _writes.CheckCapacity(missing);
         if (missing.Count == 0)
             return;
         foreach (var (requestKey, held) in missing.Zip(await TakeAsync(missing, wait, latest, cancellation).ConfigureAwait(false)))

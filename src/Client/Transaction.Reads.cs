@@ -60,14 +60,14 @@ public sealed partial class Transaction
     }
 
     private async IAsyncEnumerable<Pair> MergeAsync(
-        ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, ScanOptions options, List<OwnKey> own,
+        ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, ScanOptions options, List<BufferedKey> own,
         [EnumeratorCancellation] CancellationToken cancellation)
     {
         // Read more pairs than the limit, because each of the transaction's own keys can replace a pair of the snapshot.
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
         var snapshot = _snapshot.PagesAsync(start, end, options with { Limit = null }, expected, cancellation);
         var left = options.Limit ?? long.MaxValue;
-        await foreach (var pair in OwnWrites.OverAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false))
+        await foreach (var pair in OwnWrites.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false))
         {
             yield return pair;
             if (--left == 0)

@@ -91,7 +91,7 @@ public sealed partial class Transaction : IAsyncDisposable
     public async Task CommitAsync(CancellationToken cancellation = default)
     {
         ThrowIfEnded();
-        List<OwnKey> keys = [.. _writes.Keys];
+        List<BufferedKey> keys = [.. _writes.Keys];
         if (!keys.Exists(own => own.IsWritten))
         {
             RollBack();
@@ -103,7 +103,7 @@ public sealed partial class Transaction : IAsyncDisposable
         {
             var isNew = StartTimestamp == 0;
             var call = _cluster.Start(new Operation("starting a commit"), CallKind.Read, cancellation);
-            var startTs = await _snapshot.FixAsync(call).ConfigureAwait(false);
+            var startTs = await _snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
             using var locks = _locks;
             var committer = new Committer(_cluster, startTs, isNew ? startTs + 1 : 0, keys, Primary!, locks);
             CommitTimestamp = await committer.RunAsync(cancellation).ConfigureAwait(false);
@@ -115,7 +115,7 @@ public sealed partial class Transaction : IAsyncDisposable
         }
         finally
         {
-            LetGo();
+            Release();
         }
     }
 
@@ -128,7 +128,7 @@ public sealed partial class Transaction : IAsyncDisposable
         _locks?.Dispose();
         if (_locks?.Primary is not null)
             _locks.Release([.. _writes.Keys.Select(own => own.RequestKey)], _locks.ForUpdateTs);
-        LetGo();
+        Release();
     }
 
     /// <summary>Rolls the transaction back, unless it has ended.</summary>
@@ -140,7 +140,7 @@ public sealed partial class Transaction : IAsyncDisposable
 
     /// <summary>Lets other transactions of this client go first if they wait for one of this transaction's keys.</summary>
     /// <exception cref="WriteConflictException">Transactions that have already lost a conflict wait to write one of the keys.</exception>
-    internal void GiveWay()
+    internal void YieldToWaitingTransactions()
     {
         // A pessimistic transaction has already locked its keys, so it does not have to give way.
         if (_locks is not null || _cluster.Conflicts.Find(_writes.Keys.Select(own => own.RequestKey)) is not { } contested)
@@ -152,7 +152,7 @@ public sealed partial class Transaction : IAsyncDisposable
 
     private ByteString? Primary => _locks?.Primary ?? _writes.Primary;
 
-    private void LetGo()
+    private void Release()
     {
         // Free the memory of the writes: an application that keeps an ended transaction only needs its outcome.
         _writes.Clear();

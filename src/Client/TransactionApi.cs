@@ -24,7 +24,7 @@ public sealed class TransactionApi
         // The TTL of locks is computed from PD's time, so the client must know that time before the transaction locks a key.
         var now = options.StartTimestamp is null
             ? await _cluster.TimestampAsync(call).ConfigureAwait(false)
-            : await _cluster.AboutNowAsync(call).ConfigureAwait(false);
+            : await _cluster.ApproximateNowAsync(call).ConfigureAwait(false);
         return new Transaction(_cluster, options.StartTimestamp ?? now, options.Pessimistic);
     }
 
@@ -80,7 +80,7 @@ public sealed class TransactionApi
         var primary = _cluster.RequestKey(primaryKey);
         var call = _cluster.Start(new Operation("looking up the outcome of a commit"), CallKind.Read, cancellation);
         var status = await _cluster.Locks.DecideAsync(call, primary, startTimestamp).ConfigureAwait(false);
-        return status.Fate == TxnFate.Committed ? status.CommitTs : null;
+        return status.State == TxnState.Committed ? status.CommitTs : null;
     }
 
     /// <summary>Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins before all keys.</summary>
@@ -127,7 +127,7 @@ public sealed class TransactionApi
                     var result = await body(transaction).ConfigureAwait(false);
                     transaction.ThrowIfFailed();
                     if (transaction.IsOpen && turn is null && options?.StartTimestamp is null)
-                        transaction.GiveWay();
+                        transaction.YieldToWaitingTransactions();
                     if (transaction.IsOpen)
                         await transaction.CommitAsync(cancellation).ConfigureAwait(false);
                     return result;

@@ -28,12 +28,12 @@ public sealed class GrpcNode : IAsyncDisposable
     private const string WhyClosed = "the node is starting";
 
     /// <summary>How long a new node waits for PD, and for its calls to itself, before it serves.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _startTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// The same for a store that was part of a cluster before. Clients that know its regions don't need PD, and PD may run on stores that are down.
     /// </summary>
-    private static readonly TimeSpan _patienceOfKnownStore = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan _knownStoreStartTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>How long one attempt to find PD waits for its answer.</summary>
     private static readonly TimeSpan _attemptTimeout = TimeSpan.FromSeconds(1);
@@ -43,7 +43,7 @@ public sealed class GrpcNode : IAsyncDisposable
     private readonly CancellationTokenSource _closing = new();
     private readonly Redirections _redirections = new(TimeProvider.System);
     private readonly Lock _gate = new();
-    private readonly List<GrpcServer> _others = [];
+    private readonly List<GrpcServer> _otherServers = [];
     private readonly Func<ActorSystem> _system;
     private readonly GrpcNodeSettings _settings;
     private GrpcServer? _store;
@@ -94,7 +94,7 @@ public sealed class GrpcNode : IAsyncDisposable
 
     /// <summary>Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD names.</summary>
     /// <returns>host:port of each. Empty if PD did not answer in time.</returns>
-    public async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan patience, CancellationToken cancellation)
+    public async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
     {
         var actors = new NodeActors(_system);
         string[] own = actors.Node.KeepsData ? [PdAddress] : [];
@@ -106,7 +106,7 @@ public sealed class GrpcNode : IAsyncDisposable
                 var response = await new PdMembers(actors).AskAsync(new CallTime(_attemptTimeout, cancellation)).ConfigureAwait(false);
                 return [.. own.Concat(response.Members.SelectMany(m => m.ClientUrls).Select(url => url.Split("://")[1])).Distinct()];
             }
-            catch (RpcException) when (own.Length > 0 || waiting.Elapsed > patience)
+            catch (RpcException) when (own.Length > 0 || waiting.Elapsed > timeout)
             {
                 return own;
             }
@@ -127,7 +127,7 @@ public sealed class GrpcNode : IAsyncDisposable
                 _settings.StorePort, "tikv.grpc.port", [StoreService(actors)],
                 _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }), pages: null).ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
-            _others.Add(await ListenAsync(
+            _otherServers.Add(await ListenAsync(
                 _settings.StatusPort, "tikv.grpc.status-port", [], _ => Task.FromResult(true),
                 pages => StatusPages.Map(pages, actors)).ConfigureAwait(false));
         }
@@ -141,7 +141,7 @@ public sealed class GrpcNode : IAsyncDisposable
         var pd = await ListenAsync(
             _settings.PdPort, "tikv.grpc.pd-port", services, members.AreServedAsync,
             isServer ? new PdPages(actors, members).Map : null).ConfigureAwait(false);
-        _others.Add(pd);
+        _otherServers.Add(pd);
         PdAddress = AddressOf(pd);
         _registration = isServer ? RegisterAsync() : Task.CompletedTask;
         Serving = ServeAsync(actors, hasStore, isServer);
@@ -174,8 +174,8 @@ public sealed class GrpcNode : IAsyncDisposable
         {
             // Calls of clients are still refused; the node's own calls are not.
             var own = new NodeActors(_system);
-            var patience = own.Node.Engines?.Ident is null ? _patience : _patienceOfKnownStore;
-            await Task.WhenAny(PrepareAsync(own, hasStore), Task.Delay(patience, _closing.Token)).ConfigureAwait(false);
+            var timeout = own.Node.Engines?.Ident is null ? _startTimeout : _knownStoreStartTimeout;
+            await Task.WhenAny(PrepareAsync(own, hasStore), Task.Delay(timeout, _closing.Token)).ConfigureAwait(false);
         }
 
         actors.WhyClosed = null;
@@ -217,7 +217,7 @@ public sealed class GrpcNode : IAsyncDisposable
     private async Task CloseAsync()
     {
         await _closing.CancelAsync().ConfigureAwait(false);
-        await Task.WhenAll(_others.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync())).ConfigureAwait(false);
+        await Task.WhenAll(_otherServers.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync())).ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
     }
 

@@ -14,19 +14,19 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
     private const string Tcp = "akka.remote.dot-netty.tcp";
 
     /// <summary>The shortest time that can be set: Kestrel's clock has a resolution of one second.</summary>
-    private static readonly TimeSpan _shortest = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan _minTime = TimeSpan.FromSeconds(1);
 
     public static Config Reference { get; } =
         ConfigurationFactory.FromResource("TiKvActors.Grpc.reference.conf", typeof(GrpcNodeSettings).Assembly);
 
-    public string PdAddress => At(Common.Host, PdPort);
+    public string PdAddress => HostAndPort(Common.Host, PdPort);
 
-    public string StoreAddress => At(Common.Host, StorePort);
+    public string StoreAddress => HostAndPort(Common.Host, StorePort);
 
     /// <summary>The addresses at which clients reach the ports.</summary>
     public ClientAddresses Advertised => new(
-        At(AdvertisedHost, AdvertisedPdPort ?? PdPort), At(AdvertisedHost, AdvertisedStorePort ?? StorePort),
-        At(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
+        HostAndPort(AdvertisedHost, AdvertisedPdPort ?? PdPort), HostAndPort(AdvertisedHost, AdvertisedStorePort ?? StorePort),
+        HostAndPort(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
 
     private string AdvertisedHost { get; init; } = "";
 
@@ -81,7 +81,7 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
         };
 
         TimeSpan Time(string key) => config.ReadTimeSpan(key) is var time && time == Timeout.InfiniteTimeSpan
-            ? TimeSpan.MaxValue : time >= _shortest ? time : throw NotAllowed(key, "at least 1s");
+            ? TimeSpan.MaxValue : time >= _minTime ? time : throw NotAllowed(key, "at least 1s");
 
         ConfigurationException NotAllowed(string key, string range) =>
             new($"tikv.grpc.{key} = {config.GetString(key)} is not allowed, it must be {range}");
@@ -90,5 +90,5 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
     public GrpcNodeSettings Shifted(int by) =>
         this with { PdPort = PdPort + by, StorePort = StorePort + by, StatusPort = StatusPort + by };
 
-    private static string At(string host, int port) => string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
+    private static string HostAndPort(string host, int port) => string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
 }

@@ -27,15 +27,15 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
 
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method, ClientStreamingServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), ends.Around(handler!));
+            definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
 
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method, ServerStreamingServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), ends.Around(handler!));
+            definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
 
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method, DuplexStreamingServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), ends.Around(handler!));
+            definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
 
         private static Method<TRequest, TResponse> WithCheckedRequests<TRequest, TResponse>(Method<TRequest, TResponse> method)
             where TRequest : class

@@ -9,17 +9,17 @@ namespace TiKvActors.Grpc;
 /// </summary>
 internal sealed class StreamEnds(CancellationToken stopping)
 {
-    public ServerStreamingServerMethod<TRequest, TResponse> Around<TRequest, TResponse>(ServerStreamingServerMethod<TRequest, TResponse> handler)
+    public ServerStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(ServerStreamingServerMethod<TRequest, TResponse> handler)
         where TRequest : class
         where TResponse : class =>
         (request, responses, context) => RunAsync(context, call => WithoutResult(handler(request, responses, call)));
 
-    public ClientStreamingServerMethod<TRequest, TResponse> Around<TRequest, TResponse>(ClientStreamingServerMethod<TRequest, TResponse> handler)
+    public ClientStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(ClientStreamingServerMethod<TRequest, TResponse> handler)
         where TRequest : class
         where TResponse : class =>
         (requests, context) => RunAsync(context, call => handler(requests, call));
 
-    public DuplexStreamingServerMethod<TRequest, TResponse> Around<TRequest, TResponse>(DuplexStreamingServerMethod<TRequest, TResponse> handler)
+    public DuplexStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(DuplexStreamingServerMethod<TRequest, TResponse> handler)
         where TRequest : class
         where TResponse : class =>
         (requests, responses, context) => RunAsync(context, call => WithoutResult(handler(requests, responses, call)));

@@ -18,14 +18,14 @@ internal static class WarmUp
     /// <summary>The timeout of each call. A node that is too busy to answer itself in this time should not wait any longer.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(1);
     private static readonly Lock _gate = new();
-    private static Task? _ofThisProcess;
+    private static Task? _warmUp;
 
     /// <param name="mode">The cluster's API mode.</param>
     /// <param name="report">Called if the warm-up fails: the first calls of clients are slower then.</param>
     public static Task OnceAsync(IReadOnlyCollection<GrpcService> services, APIVersion mode, Action<string, Exception?> report)
     {
         lock (_gate)
-            return _ofThisProcess ??= RunAsync(services, mode, report, _timeout);
+            return _warmUp ??= RunAsync(services, mode, report, _timeout);
     }
 
     /// <param name="timeout">The timeout of each call.</param>

@@ -13,7 +13,7 @@ namespace TiKvActors.Hosting;
 /// </summary>
 public sealed record TikvNodeOptions
 {
-    private const int MostReplicas = 3;
+    private const int MaxInitialStores = 3;
 
     /// <summary>The node's <see cref="TikvRoles"/>: pd and store together, only one of them, or client.</summary>
     public IReadOnlyCollection<string> Roles { get; init; } = [TikvRoles.Pd, TikvRoles.Store];
@@ -72,11 +72,11 @@ public sealed record TikvNodeOptions
     {
         var role = ConfigurationFactory.FromResource($"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}", typeof(TikvNodeOptions).Assembly);
         var given = Config is null ? role : Config.WithFallback(role);
-        return ConfigurationFactory.ParseString(Own(given)).WithFallback(given)
+        return ConfigurationFactory.ParseString(ToHocon(given)).WithFallback(given)
             .WithFallback(SessionSettings.Reference).WithFallback(GrpcNodeSettings.Reference).WithFallback(TikvSettings.Reference());
     }
 
-    private string Own(Config given)
+    private string ToHocon(Config given)
     {
         var text = new StringBuilder();
         void Set(string key, string value) => text.Append(key).Append(" = ").Append(value).Append('\n');
@@ -100,7 +100,7 @@ public sealed record TikvNodeOptions
         if (InitialStores is { } stores)
             Set("tikv.pd.initial-stores", Number(stores));
         else if (!given.HasPath("tikv.pd.initial-stores"))
-            Set("tikv.pd.initial-stores", Number(Math.Clamp(members.Count, 1, MostReplicas)));
+            Set("tikv.pd.initial-stores", Number(Math.Clamp(members.Count, 1, MaxInitialStores)));
         if (ServesClients is { } servesClients)
             Set("tikv.grpc.enabled", servesClients ? "on" : "off");
         foreach (var key in new[] { "tikv.grpc.port", "tikv.grpc.pd-port", "tikv.grpc.status-port" })

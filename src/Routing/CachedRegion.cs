@@ -43,7 +43,7 @@ internal sealed class CachedRegion
 
     /// <summary>Sends further requests to a new leader.</summary>
     /// <returns>False if the client does not know the new leader as a peer of this region.</returns>
-    public bool LeaderIs(Peer leader)
+    public bool TrySetLeader(Peer leader)
     {
         if (Region.Peers.FirstOrDefault(p => p.Id == leader.Id) is not { } peer)
             return false;
@@ -54,7 +54,7 @@ internal sealed class CachedRegion
     /// <summary>
     /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests already go to another peer.
     /// </summary>
-    public void TryAnotherThan(Peer asked)
+    public void SwitchToNextVoter(Peer asked)
     {
         if (_target.Id != asked.Id)
             return;

@@ -4,7 +4,7 @@ namespace TiKvActors.Routing;
 
 /// <summary>
 /// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so far. The parts of a batch call
-/// share this state (<see cref="Part"/>), but each part pauses on its own.
+/// share this state (<see cref="ForPart"/>), but each part pauses on its own.
 /// </summary>
 internal sealed class Call
 {
@@ -36,10 +36,10 @@ internal sealed class Call
     /// <summary>True if the client has sent a write of this call and got no answer, or one that does not tell the outcome.</summary>
     public bool MayHaveHappened => _shared.MayHaveHappened;
 
-    public Call Part() => new(_shared, _kind);
+    public Call ForPart() => new(_shared, _kind);
 
     /// <summary>Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes or reads.</summary>
-    public Call Aside() => new(_shared, CallKind.Read);
+    public Call ForAuxiliaryRequests() => new(_shared, CallKind.Read);
 
     /// <summary>Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of it.</summary>
     public CallAttempt StartAttempt(TimeSpan timeout) =>
@@ -48,14 +48,14 @@ internal sealed class Call
     /// <exception cref="OperationCanceledException">The caller has cancelled the call.</exception>
     /// <exception cref="ObjectDisposedException">The client is closed. The call had no effect.</exception>
     /// <exception cref="Exception">No time is left (<see cref="CallEnvironment.TimedOut"/>).</exception>
-    public void ThrowIfOver()
+    public void ThrowIfEnded()
     {
         if (Cancellation.IsCancellationRequested)
             throw Cancelled();
         if (_shared.Environment.IsClosed)
             throw Closed();
         if (Remaining == TimeSpan.Zero)
-            throw GaveUp();
+            throw TimeoutFailure();
     }
 
     /// <summary>Returns true once per call: the first retry after a correction of the region cache needs no pause.</summary>
@@ -69,23 +69,23 @@ internal sealed class Call
     }
 
     /// <summary>True if the last attempt failed because of another transaction's lock.</summary>
-    public bool MetLock => _shared.Last.Problem == Problem.Locked;
+    public bool FailedOnLock => _shared.Last.Problem == Problem.Locked;
 
     /// <summary>True if the last attempt failed because a store refused more work, or because its answer would have been too large.</summary>
-    public bool MetBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
+    public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
 
-    public RegionInquiry Inquiry => LazyInitializer.EnsureInitialized(ref _shared.Inquiry);
+    public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
 
     /// <summary>Records that the answer to a request was lost.</summary>
     /// <exception cref="Exception">The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).</exception>
-    public void LostAnswer(string text)
+    public void RecordLostAnswer(string text)
     {
-        MayHaveHappenedUnlessRead();
+        MarkUndeterminedUnlessRead();
         if (_kind == CallKind.ConditionalWrite)
             throw Undetermined(text);
     }
 
-    public void MayHaveHappenedUnlessRead()
+    public void MarkUndeterminedUnlessRead()
     {
         if (_kind == CallKind.Read)
             return;
@@ -112,7 +112,7 @@ internal sealed class Call
         // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of the earlier failures. If no
         // failure was recorded, the caller reports the timeout itself.
         if (pause >= remaining && Volatile.Read(ref _shared.FailedAttempts) > 0)
-            throw GaveUp();
+            throw TimeoutFailure();
     }
 
     /// <summary>Returns the exception for an error that a retry would not change.</summary>
@@ -131,15 +131,16 @@ internal sealed class Call
 
     private Exception Undetermined(string text) => _shared.Environment.Undetermined(_shared.Operation, text);
 
-    private Exception GaveUp()
+    private Exception TimeoutFailure()
     {
         var limit = string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{_shared.Timeout.TotalSeconds:0.###} s");
         return _shared.MayHaveHappened
-            ? Undetermined($"no answer within {limit}, {Tries}; last: {(Inquiry.LacksQuorum ? Inquiry.ToString() : _shared.Last.Text)}")
-            : _shared.Environment.TimedOut(new CallTimeout(_shared.Operation, limit, Tries, _shared.Last, Inquiry));
+            ? Undetermined($"no answer within {limit}, {FailedAttemptsText}; last: "
+                + (ReplicaAnswers.LacksQuorum ? ReplicaAnswers.ToString() : _shared.Last.Text))
+            : _shared.Environment.TimedOut(new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaAnswers));
     }
 
-    private string Tries => _shared.FailedAttempts == 1 ? "1 failed attempt" : $"{_shared.FailedAttempts} failed attempts";
+    private string FailedAttemptsText => _shared.FailedAttempts == 1 ? "1 failed attempt" : $"{_shared.FailedAttempts} failed attempts";
 
     private sealed class Shared(
         Operation operation, TimeSpan timeout, long start, CallEnvironment environment, CancellationToken cancellation)
@@ -152,7 +153,7 @@ internal sealed class Call
         public readonly ByteString TraceId = environment.NextTraceId();
 
         /// <summary>Created on the first failure, because nearly all calls succeed at once.</summary>
-        public RegionInquiry? Inquiry;
+        public ReplicaAnswers? ReplicaAnswers;
         public int FailedAttempts;
         public volatile bool MayHaveHappened;
         public volatile CallFailure Last = CallFailure.None;

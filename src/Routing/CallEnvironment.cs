@@ -36,7 +36,7 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     /// <summary>
     /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has its own field for that.
     /// </summary>
-    public virtual string? ComplaintIn(IRegionResponse response) => null;
+    public virtual string? RefusalIn(IRegionResponse response) => null;
 
     /// <summary>Creates the exception for an error that a retry would not change.</summary>
     public abstract Exception Refused(Operation operation, string text);
@@ -69,8 +69,8 @@ internal sealed record RoutingLimits(
 /// <param name="Limit">The time limit of the call, with its unit.</param>
 /// <param name="Tries">The number of failed attempts, in words.</param>
 /// <param name="Last">The reason why the last attempt failed.</param>
-/// <param name="Inquiry">What the replicas of the last region answered.</param>
-internal sealed record CallTimeout(Operation Operation, string Limit, string Tries, CallFailure Last, RegionInquiry Inquiry);
+/// <param name="ReplicaAnswers">What the replicas of the last region answered.</param>
+internal sealed record CallTimeout(Operation Operation, string Limit, string Tries, CallFailure Last, ReplicaAnswers ReplicaAnswers);
 
 /// <summary>The reason why an attempt failed.</summary>
 /// <param name="Error">The region error, if a store answered with one.</param>

@@ -36,19 +36,19 @@ internal interface IPdCalls
 internal sealed class Delivery
 {
     private const int Waiting = 0;
-    private const int Left = 1;
-    private const int NeverArrived = 2;
+    private const int Sent = 1;
+    private const int NeverSent = 2;
 
     private int _state;
 
     /// <summary>Called before the request is handed to the network, possibly more than once. Returns false if the caller has given up.</summary>
-    public bool TryLeave() => Interlocked.CompareExchange(ref _state, Left, Waiting) != NeverArrived;
+    public bool TryMarkSent() => Interlocked.CompareExchange(ref _state, Sent, Waiting) != NeverSent;
 
     /// <summary>Records that the request was not sent after all.</summary>
-    public void WasNotCarried() => Interlocked.Exchange(ref _state, NeverArrived);
+    public void MarkNotSent() => Interlocked.Exchange(ref _state, NeverSent);
 
     /// <summary>Called by a caller that gives up. Returns whether the node may have received the request. If not, it never will.</summary>
-    public bool MayHaveArrived() => Interlocked.CompareExchange(ref _state, NeverArrived, Waiting) == Left;
+    public bool MayHaveArrived() => Interlocked.CompareExchange(ref _state, NeverSent, Waiting) == Sent;
 }
 
 /// <summary>A store could not be reached, or did not accept a request.</summary>

@@ -15,7 +15,7 @@ internal sealed class LoadGate(CallEnvironment environment)
         where T : class
     {
         do
-            call.ThrowIfOver();
+            call.ThrowIfEnded();
         while (!await TryEnterAsync(call).ConfigureAwait(false));
         try
         {

@@ -42,12 +42,12 @@ internal static class RegionErrorPolicy
             case RegionErrorKind.NotLeader when error.NotLeader.Leader is { Id: not 0 } leader:
                 if (leader.Id == askedPeer.Id)
                     return RegionReaction.TryAgain(BackoffKind.NoLeader, Problem.NoLeader);
-                if (!asked.LeaderIs(leader))
+                if (!asked.TrySetLeader(leader))
                     cache.Drop(asked);
                 return RegionReaction.TryAgain(null, Problem.NoLeader);
 
             case RegionErrorKind.NotLeader:
-                asked.TryAnotherThan(askedPeer);
+                asked.SwitchToNextVoter(askedPeer);
                 return RegionReaction.TryAgain(BackoffKind.NoLeader, Problem.NoLeader);
 
             case RegionErrorKind.EpochNotMatch:
@@ -59,7 +59,7 @@ internal static class RegionErrorPolicy
 
             case RegionErrorKind.RegionNotFound:
                 // The peer is being removed, or the store does not know the region yet. PD may still name this store, so ask another peer first.
-                asked.TryAnotherThan(askedPeer);
+                asked.SwitchToNextVoter(askedPeer);
                 cache.Drop(asked);
                 return RegionReaction.TryAgain(BackoffKind.RegionMiss, Problem.NoLeader);
 
@@ -69,7 +69,7 @@ internal static class RegionErrorPolicy
                 return RegionReaction.TryAgain(BackoffKind.RegionMiss);
 
             case RegionErrorKind.RegionNotInitialized or RegionErrorKind.IsWitness:
-                asked.TryAnotherThan(askedPeer);
+                asked.SwitchToNextVoter(askedPeer);
                 return RegionReaction.TryAgain(BackoffKind.NotReady);
 
             case RegionErrorKind.ServerIsBusy:

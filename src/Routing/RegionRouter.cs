@@ -77,7 +77,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         Call call, CachedRegion region, Func<IRegionRequest> build, IReplicaChoice? replicas = null)
         where TResponse : class, IRegionResponse
     {
-        call.ThrowIfOver();
+        call.ThrowIfEnded();
         var request = build();
         var context = request.Context ??= NewContext();
         var peer = replicas?.Choose(region, context, _stores.IsSilent) ?? region.Target;
@@ -90,7 +90,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
 
         var timeout = TimeoutOf(request);
         using var attempt = call.StartAttempt(timeout);
-        Address(context, call, region, peer, attempt.Timeout);
+        FillContext(context, call, region, peer, attempt.Timeout);
         var delivery = new Delivery();
         IRegionResponse response;
         try
@@ -112,17 +112,17 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             return null;
         }
 
-        if (environment.ComplaintIn(response) is { } complaint)
-            throw call.Refused(complaint);
+        if (environment.RefusalIn(response) is { } refusal)
+            throw call.Refused(refusal);
         if (response is TResponse expected)
             return expected;
         // This answer does not tell whether the request had an effect.
-        call.MayHaveHappenedUnlessRead();
+        call.MarkUndeterminedUnlessRead();
         throw call.Refused($"store {peer.StoreId} answered {request.Descriptor.Name} with {response.Descriptor.Name}");
     }
 
     /// <param name="timeout">How long the client waits. The store drops the request after that time.</param>
-    private void Address(Context context, Call call, CachedRegion region, Protocol.Metapb.Peer peer, TimeSpan timeout)
+    private void FillContext(Context context, Call call, CachedRegion region, Protocol.Metapb.Peer peer, TimeSpan timeout)
     {
         context.RegionId = region.Region.Id;
         context.RegionEpoch = region.Region.RegionEpoch;
@@ -149,7 +149,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         {
             case OperationCanceledException when call.Cancellation.IsCancellationRequested:
                 if (delivery.MayHaveArrived())
-                    call.MayHaveHappenedUnlessRead();
+                    call.MarkUndeterminedUnlessRead();
                 throw call.Cancelled();
 
             case OperationCanceledException when !delivery.MayHaveArrived():
@@ -165,7 +165,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 return;
 
             case StoreUnreachableException:
-                _stores.Suspect();
+                _stores.RefreshInBackground();
                 isCutShort = false;
                 text = $"store {peer.StoreId} at {why.Message}";
                 break;
@@ -176,17 +176,17 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
 
         if (isCutShort)
-            call.Inquiry.HeardNothingYet(region.Region, peer.StoreId, text);
+            call.ReplicaAnswers.RecordUnfinishedAttempt(region.Region, peer.StoreId, text);
         else
-            call.Inquiry.Heard(region.Region, peer.StoreId, answered: false, text);
+            call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: false, text);
         // A store does not answer while a request waits for a lock there. In that case, keep the lock as the reason of the failure.
-        if (!isCutShort || !call.MetLock)
+        if (!isCutShort || !call.FailedOnLock)
             call.Failed(Problem.NoLeader, text);
-        _stores.FellSilent(peer.StoreId);
+        _stores.MarkSilent(peer.StoreId);
         // Before LostAnswer, which ends the call of a write: the next write must not go to the same peer again.
-        region.TryAnotherThan(peer);
+        region.SwitchToNextVoter(peer);
         if (delivery.MayHaveArrived())
-            call.LostAnswer(text);
+            call.RecordLostAnswer(text);
         await call.PauseAsync(BackoffKind.Unreachable).ConfigureAwait(false);
     }
 
@@ -195,13 +195,13 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         var text = $"region {region.Region.Id} on store {peer.StoreId}: {error.Message}";
         var reaction = RegionErrorPolicy.React(error, region, peer, Cache, keys);
         call.Failed(reaction.Problem, text, error);
-        call.Inquiry.Heard(region.Region, peer.StoreId, answered: true, error.Message);
+        call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: true, error.Message);
         if (reaction.DropStore)
             _stores.Drop(peer.StoreId);
         switch (reaction.Verdict)
         {
             case RegionVerdict.OutcomeUnknown:
-                call.LostAnswer(text);
+                call.RecordLostAnswer(text);
                 break;
             case RegionVerdict.Invalid:
                 throw call.Invalid(text);
@@ -242,10 +242,10 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             call, doubted, () => new ScanRegionsRequest { StartKey = start, Limit = environment.Limits.RegionsPerLoad })
             .ConfigureAwait(false);
         if (response is null)
-            return Trust(doubted!);
+            return RestoreToCache(doubted!);
         CachedRegion? found = null;
         foreach (var info in response.Regions)
-            if (Learn(call, info.Region_, info.Leader) is { } region && region.Contains(requestKey))
+            if (AddToCache(call, info.Region_, info.Leader) is { } region && region.Contains(requestKey))
                 found = region;
         return found;
     }
@@ -256,12 +256,12 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         var doubted = Cache.FindDoubtedBelow(end);
         var response = await AskAsync<GetRegionResponse>(call, doubted, () => new GetRegionRequest { RegionKey = key }).ConfigureAwait(false);
         if (response is null)
-            return Trust(doubted!);
-        if (Learn(call, response.Region, response.Leader) is { } holding && holding.ContainsBelow(end))
+            return RestoreToCache(doubted!);
+        if (AddToCache(call, response.Region, response.Leader) is { } holding && holding.ContainsBelow(end))
             return holding;
         response = await pd.AskAsync<GetRegionResponse>(call, () => new Protocol.GetPrevRegionRequest { RegionKey = key })
             .ConfigureAwait(false);
-        return Learn(call, response.Region, response.Leader) is { } previous && previous.ContainsBelow(end) ? previous : null;
+        return AddToCache(call, response.Region, response.Leader) is { } previous && previous.ContainsBelow(end) ? previous : null;
     }
 
     /// <summary>
@@ -275,14 +275,14 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             ? await pd.AskAsync<TResponse>(call, build).ConfigureAwait(false)
             : await pd.AskOnceAsync<TResponse>(call, build).ConfigureAwait(false);
 
-    private CachedRegion Trust(CachedRegion doubted)
+    private CachedRegion RestoreToCache(CachedRegion doubted)
     {
         Cache.Insert(doubted);
         return doubted;
     }
 
     /// <returns>The region, even if the cache knows a newer one that overlaps it: the store then answers with the current regions.</returns>
-    private CachedRegion? Learn(Call call, Protocol.Metapb.Region? region, Protocol.Metapb.Peer? leader)
+    private CachedRegion? AddToCache(Call call, Protocol.Metapb.Region? region, Protocol.Metapb.Peer? leader)
     {
         try
         {

@@ -62,14 +62,14 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
         var shares = await PlanAsync(call, items, maxItems).ConfigureAwait(false);
         var sends = new Task[shares.Count];
         for (var i = 0; i < sends.Length; i++)
-            sends[i] = SendAsync(sends.Length == 1 ? call : call.Part(), shares[i].Region, shares[i].Items);
+            sends[i] = SendAsync(sends.Length == 1 ? call : call.ForPart(), shares[i].Region, shares[i].Items);
         try
         {
             await (sends.Length == 1 ? sends[0] : Task.WhenAll(sends)).ConfigureAwait(false);
         }
         catch (Exception) when (sends.Length > 1)
         {
-            throw Gravest(call, sends);
+            throw CombineFailures(call, sends);
         }
 
         async Task SendAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> shareItems)
@@ -87,13 +87,13 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
             }
             if (again.Count == 0)
                 return;
-            var most = hasLargeAnswers && part.MetBusyStore ? Math.Max(1, shareItems.Count / Pieces) : maxItems;
+            var most = hasLargeAnswers && part.FailedOnBusyStore ? Math.Max(1, shareItems.Count / Pieces) : maxItems;
             await RunAsync(part, again, send, slots, most, hasLargeAnswers).ConfigureAwait(false);
         }
     }
 
     /// <summary>Returns the exception for the whole call. If the outcome of one request is unknown, so is the outcome of the call.</summary>
-    private Exception Gravest(Call call, Task[] sends)
+    private Exception CombineFailures(Call call, Task[] sends)
     {
         var failures = sends.Select(s => s.Exception?.InnerException).OfType<Exception>().ToList();
         if (Array.Exists(sends, s => s.IsCanceled))

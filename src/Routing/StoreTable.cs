@@ -7,7 +7,7 @@ namespace TiKvActors.Routing;
 internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 {
     /// <summary>How long replica reads avoid a store that did not answer. The leaders can answer these reads, too.</summary>
-    private static readonly TimeSpan SilentFor = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan AvoidSilentStoreFor = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<ulong, string> _addresses = new();
 
@@ -27,16 +27,16 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
     /// Updates the addresses in the background after a store could not be reached. Callers do not wait for it: the store is more likely down than
     /// moved, and PD may be unavailable, too.
     /// </summary>
-    public void Suspect()
+    public void RefreshInBackground()
     {
         if (Interlocked.Exchange(ref _refreshing, 1) == 0)
             _ = RefreshAsync();
     }
 
-    public void FellSilent(ulong storeId) => _silences[storeId] = environment.Time.GetTimestamp();
+    public void MarkSilent(ulong storeId) => _silences[storeId] = environment.Time.GetTimestamp();
 
     public bool IsSilent(ulong storeId) =>
-        _silences.TryGetValue(storeId, out var since) && environment.Time.GetElapsedTime(since) < SilentFor;
+        _silences.TryGetValue(storeId, out var since) && environment.Time.GetElapsedTime(since) < AvoidSilentStoreFor;
 
     private Task<string?> LoadInTurnAsync(Call call, ulong storeId) =>
         _loads.FindOrAskAsync(call, () => _addresses.GetValueOrDefault(storeId), () => LoadAsync(call, storeId));

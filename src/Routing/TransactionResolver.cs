@@ -78,7 +78,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             return known;
         // A write must wait for a valid primary lock. A read asks the store nevertheless, because the lock may not concern it.
         if (callerStartTs == 0 && met.Key == met.PrimaryLock && !HasExpired(met, now))
-            return new TxnStatus(TxnFate.Open);
+            return new TxnStatus(TxnState.Open);
         return await CheckAsync(requests, met, callerStartTs, now, rollBackIfMissing: false).ConfigureAwait(false);
     }
 
@@ -105,12 +105,12 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
                 case { TxnNotFound: not null } when !rollBackIfMissing:
                     // The primary lock may not have been written yet.
                     if (!HasExpired(met, now))
-                        return new TxnStatus(TxnFate.Open);
+                        return new TxnStatus(TxnState.Open);
                     rollBackIfMissing = true;
                     continue;
                 case { PrimaryMismatch: not null } when isPessimistic:
                     // The transaction has chosen another primary key since it took this lock. It will notice that the lock is gone.
-                    return TxnStatus.RolledBack with { IsOfLeftover = true };
+                    return TxnStatus.RolledBack with { IsForStaleLock = true };
                 case { } error:
                     throw requests.ToException(error);
             }
@@ -132,7 +132,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         var first = locks[0];
         var isPessimistic = first.LockType == Op.PessimisticLock;
         // Pessimistic locks do not tell the size of their transaction.
-        var isWhole = isPessimistic ? resolveLater is not null && !status.IsOfLeftover : first.TxnSize >= LargeTransaction;
+        var isWhole = isPessimistic ? resolveLater is not null && !status.IsForStaleLock : first.TxnSize >= LargeTransaction;
         return requests.SendAllAsync(locks.Select(l => l.Key), share => isPessimistic
             ? new PessimisticRollbackRequest
             {
@@ -151,11 +151,11 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     private TxnStatus Read(CheckTxnStatusResponse response, LockInfo met)
     {
         if (response.LockTtl > 0)
-            return new TxnStatus(response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnFate.OpenAndLater : TxnFate.Open);
+            return new TxnStatus(response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open);
         var status = response.CommitVersion > 0 ? TxnStatus.Committed(response.CommitVersion) : TxnStatus.RolledBack;
         // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no record and says nothing about the
         // others. The same is true if a caller has named the primary key, and not a lock: it may be the wrong key.
-        if (status.Fate == TxnFate.Committed || (!met.Key.IsEmpty && response.Action is not
+        if (status.State == TxnState.Committed || (!met.Key.IsEmpty && response.Action is not
             (Protocol.Kvrpcpb.Action.TtlexpirePessimisticRollback or Protocol.Kvrpcpb.Action.LockNotExistDoNothing)))
             _decided.Add(met.LockVersion, status);
         return status;

@@ -1,12 +1,12 @@
 namespace TiKvActors.Routing;
 
-internal enum TxnFate
+internal enum TxnState
 {
     /// <summary>The transaction is not decided.</summary>
     Open,
 
     /// <summary>The transaction is not decided. If it commits, its commit timestamp will be greater than the timestamp of the read that asked.</summary>
-    OpenAndLater,
+    CommitsAfterRead,
 
     Committed,
 
@@ -18,14 +18,14 @@ internal enum TxnFate
 /// transaction.
 /// </summary>
 /// <param name="CommitTs">The commit timestamp; 0 unless the transaction is committed.</param>
-/// <param name="IsOfLeftover">True if the state applies only to the lock that was found, because the transaction has another primary key by now.</param>
-internal readonly record struct TxnStatus(TxnFate Fate, ulong CommitTs = 0, bool IsOfLeftover = false)
+/// <param name="IsForStaleLock">True if the state applies only to the lock that was found, because the transaction has another primary key by now.</param>
+internal readonly record struct TxnStatus(TxnState State, ulong CommitTs = 0, bool IsForStaleLock = false)
 {
-    public static readonly TxnStatus RolledBack = new(TxnFate.RolledBack);
+    public static readonly TxnStatus RolledBack = new(TxnState.RolledBack);
 
-    public static TxnStatus Committed(ulong commitTs) => new(TxnFate.Committed, commitTs);
+    public static TxnStatus Committed(ulong commitTs) => new(TxnState.Committed, commitTs);
 
-    public bool IsDecided => Fate is TxnFate.Committed or TxnFate.RolledBack;
+    public bool IsDecided => State is TxnState.Committed or TxnState.RolledBack;
 }
 
 /// <summary>Caches the outcomes of the transactions that were decided last, by start timestamp. An outcome never changes. Thread-safe.</summary>

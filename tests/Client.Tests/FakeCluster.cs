@@ -135,7 +135,7 @@ internal sealed partial class FakeCluster : ITransport
         KvRequests.Enqueue((address, request));
         if (OnKv is { } handler && await handler(address, request, delivery, attempt) is { } answer)
             return answer;
-        Assert.True(delivery.TryLeave());
+        Assert.True(delivery.TryMarkSent());
         return Handle(address, request);
     }
 
@@ -171,7 +171,7 @@ internal sealed partial class FakeCluster : ITransport
     {
         if (request is IPdRequest toPd)
             return await AskPdAsync(address, toPd, attempt.Token);
-        delivery.TryLeave();
+        delivery.TryMarkSent();
         return await OnMembers!(address, (MetaMembersRequest)request, delivery);
     }
 

@@ -16,7 +16,7 @@ public class MemberTests
         _cluster.OnMembers = (address, _, delivery) =>
         {
             _asked.Add(address);
-            delivery.WasNotCarried();
+            delivery.MarkNotSent();
             return address switch
             {
                 "n1:1" => throw new NodeUnreachableException(address, "refused"),
@@ -67,7 +67,7 @@ public class MemberTests
     {
         _cluster.OnMembers = (address, _, delivery) =>
         {
-            delivery.WasNotCarried();
+            delivery.MarkNotSent();
             throw new NodeUnreachableException(address, "refused");
         };
         await using var client = Connect();

@@ -538,7 +538,7 @@ public class RawApiFailureTests
         {
             if (!condition(address, request))
                 return null;
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             await Task.Delay(Timeout.Infinite, attempt);
             return null;
         };

@@ -28,7 +28,7 @@ public class TikvClientOptionsTests
                 continue;
             var options = new TikvClientOptions();
             property.SetValue(options, Activator.CreateInstance(property.PropertyType));
-            Assert.Contains(property.Name, Assert.Throws<InvalidRequestException>(options.Checked).Message, StringComparison.Ordinal);
+            Assert.Contains(property.Name, Assert.Throws<InvalidRequestException>(options.Validated).Message, StringComparison.Ordinal);
         }
     }
 }

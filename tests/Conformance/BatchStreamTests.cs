@@ -45,7 +45,7 @@ public sealed class BatchStreamTests : IAsyncLifetime
         stream.End();
         await taking;
         Assert.Equal(Enumerable.Range(0, (2 * Gets) + 1).Select(i => (ulong)i), taken.Keys.Order());
-        Assert.InRange(bytes, UntakenAnswers.MaxBytes - (2 * ValueBytes), UntakenAnswers.MaxBytes + ValueBytes);
+        Assert.InRange(bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes + ValueBytes);
         Assert.All(taken.Values.Where(r => r.RawGet is { Value.IsEmpty: true }), r => Assert.NotNull(r.RawGet.RegionError.ServerIsBusy));
         Assert.All(taken.Values.Where(r => r.RawPut is not null), r => Assert.Null(r.RawPut.RegionError));
     }

@@ -18,17 +18,17 @@ public sealed class RedirectionsTests
     [Fact]
     public void Store_does_not_wait_if_no_client_was_redirected()
     {
-        _redirections.Notice(new RawGetResponse());
+        _redirections.Record(new RawGetResponse());
         Assert.True(_redirections.EndAsync().IsCompleted);
     }
 
     [Fact]
     public void Store_waits_while_clients_are_still_being_redirected()
     {
-        _redirections.Notice(_elsewhere);
+        _redirections.Record(_elsewhere);
         var end = _redirections.EndAsync();
         _time.RunFor(TimeSpan.FromMilliseconds(400));
-        _redirections.Notice(_elsewhere);
+        _redirections.Record(_elsewhere);
         _time.RunFor(TimeSpan.FromMilliseconds(400));
         Assert.False(end.IsCompleted);
         _time.RunFor(TimeSpan.FromMilliseconds(100));
@@ -38,13 +38,13 @@ public sealed class RedirectionsTests
     [Fact]
     public void Store_stops_waiting_for_a_client_that_ignores_redirections()
     {
-        _redirections.Notice(_elsewhere);
+        _redirections.Record(_elsewhere);
         var end = _redirections.EndAsync();
         for (var i = 0; i < 7; i++)
         {
             Assert.False(end.IsCompleted);
             _time.RunFor(TimeSpan.FromMilliseconds(300));
-            _redirections.Notice(_elsewhere);
+            _redirections.Record(_elsewhere);
         }
 
         _time.RunFor(TimeSpan.FromMilliseconds(300));

@@ -47,7 +47,7 @@ internal sealed class ActorTransport(
         try
         {
             end.Token.ThrowIfCancellationRequested();
-            delivery.TryLeave();
+            delivery.TryMarkSent();
             response = isLocal
                 ? await gateway!.Ask<IRegionResponse>(new RoutedPart(request), Timeout.InfiniteTimeSpan, end.Token)
                 : await system.ActorSelection(NodePaths.Kv(system, address)).Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, end.Token);
@@ -76,7 +76,7 @@ internal sealed class ActorTransport(
 
     public async Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse
     {
-        call.ThrowIfOver();
+        call.ThrowIfEnded();
         var request = build();
         request.Header = new RequestHeader { ClusterId = clusterId, SenderId = storeId };
         using var attempt = call.StartAttempt(settings.AttemptTimeout);

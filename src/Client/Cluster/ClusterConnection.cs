@@ -13,13 +13,13 @@ namespace TiKvActors.Client.Cluster;
 internal sealed class ClusterConnection : IAsyncDisposable
 {
     private readonly ITransport _transport;
-    private volatile Identified? _identified;
+    private volatile ClusterParts? _parts;
 
     /// <summary>Creates the connection without sending anything.</summary>
     /// <exception cref="InvalidRequestException">An option is out of its range.</exception>
     public ClusterConnection(IReadOnlyList<Endpoint> endpoints, Func<TikvClientOptions, ITransport> start, TikvClientOptions options)
     {
-        Environment = new ClientEnvironment(options.Checked());
+        Environment = new ClientEnvironment(options.Validated());
         _transport = start(options);
         Pd = new PdClient(endpoints, _transport, Environment);
         Nodes = new NodeClient(endpoints, _transport);
@@ -48,7 +48,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public TimestampClient Timestamps => Cluster.Timestamps;
 
-    private Identified Cluster => _identified
+    private ClusterParts Cluster => _parts
         ?? throw new InvalidOperationException("this client is not connected to PD: create it with TikvClient.ConnectAsync");
 
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
@@ -79,7 +79,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         if (KeyKind != KeyKind.Unknown || Keys.ApiVersion == APIVersion.V2)
             return;
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
-        _identified = Cluster with { KeyKind = identity.KeyKind };
+        _parts = Cluster with { KeyKind = identity.KeyKind };
     }
 
     public Call Start(Operation operation, CallKind kind, CancellationToken cancellation) =>
@@ -103,11 +103,11 @@ internal sealed class ClusterConnection : IAsyncDisposable
                 $"the cluster's API mode is {identity.ApiVersion}, but the option ApiVersion is {wanted}: leave it out to use the cluster's mode");
         var keys = new RawKeySpace(identity.ApiVersion, options.Keyspace);
         var txnKeys = new TxnKeySpace(identity.ApiVersion, options.Keyspace);
-        _identified = new Identified(
+        _parts = new ClusterParts(
             keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
             new RegionRouter(txnKeys, Pd, _transport, Environment), new TimestampClient(Pd, _transport.Callers, Environment));
     }
 
-    private sealed record Identified(
+    private sealed record ClusterParts(
         RawKeySpace Keys, TxnKeySpace TxnKeys, KeyKind KeyKind, RegionRouter Router, RegionRouter TxnRouter, TimestampClient Timestamps);
 }

@@ -32,13 +32,13 @@ internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport t
             var problem = "";
             foreach (var endpoint in endpoints)
             {
-                call.ThrowIfOver();
+                call.ThrowIfEnded();
                 (var response, problem, var isRefused) = await TryAsync<TResponse>(call, endpoint, request, timeout).ConfigureAwait(false);
                 if (response is not null)
                 {
                     if (lacks?.Invoke(response) is not { } lack)
                         return response;
-                    call.MayHaveHappenedUnlessRead();
+                    call.MarkUndeterminedUnlessRead();
                     problem = $"{endpoint}: {lack}";
                 }
 
@@ -66,7 +66,7 @@ internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport t
         catch (OperationCanceledException)
         {
             if (delivery.MayHaveArrived())
-                call.MayHaveHappenedUnlessRead();
+                call.MarkUndeterminedUnlessRead();
             return call.Cancellation.IsCancellationRequested
                 ? throw call.Cancelled()
                 : (null, $"{endpoint}: no answer within {attempt.Timeout.TotalSeconds:0.#} s", false);
@@ -79,7 +79,7 @@ internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport t
         {
             var arrived = delivery.MayHaveArrived();
             if (arrived)
-                call.MayHaveHappenedUnlessRead();
+                call.MarkUndeterminedUnlessRead();
             return (null, e.Message, !arrived);
         }
     }

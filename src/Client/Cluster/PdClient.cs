@@ -36,7 +36,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             foreach (var endpoint in endpoints)
             {
                 if (call.Remaining == TimeSpan.Zero)
-                    throw Silent(problems);
+                    throw NoEndpointAnswered(problems);
                 var address = endpoint.ToString();
                 var answer = await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), environment.Options.PdAttemptTimeout)
                     .ConfigureAwait(false);
@@ -65,7 +65,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
 
             refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
             if (refusedRounds == MaxRefusedRounds)
-                throw Silent(problems);
+                throw NoEndpointAnswered(problems);
             await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
         }
     }
@@ -91,7 +91,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     {
         for (var silent = 0; ;)
         {
-            call.ThrowIfOver();
+            call.ThrowIfEnded();
             var address = _current;
             var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
             switch (answer.Response)
@@ -101,8 +101,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 case null:
                     call.Failed(Problem.NoPd, $"PD does not answer: {answer.Problem}");
                     if (isChange)
-                        call.MayHaveHappenedUnlessRead();
-                    await TurnFromAsync(call, address, isThere: answer.Status is not null).ConfigureAwait(false);
+                        call.MarkUndeterminedUnlessRead();
+                    await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null).ConfigureAwait(false);
                     silent++;
                     if (silent / endpoints.Count == rounds)
                         return null;
@@ -126,7 +126,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// <summary>
     /// Chooses the endpoint for the next request: PD's leader if the endpoint names another one, otherwise the next endpoint in the list.
     /// </summary>
-    private async Task TurnFromAsync(Call call, string asked, bool isThere)
+    private async Task ChooseNextEndpointAsync(Call call, string asked, bool isThere)
     {
         var next = isThere ? await LeaderAsync(call, asked).ConfigureAwait(false) : null;
         if (next is null || next == asked)
@@ -194,7 +194,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
     }
 
-    private ConnectionFailedException Silent(List<string> problems) => new(
+    private ConnectionFailedException NoEndpointAnswered(List<string> problems) => new(
         $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())}): is PD running there?");
 
     /// <param name="Status">The gRPC status with which the server refused the call.</param>

@@ -14,7 +14,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private readonly Lock _lock = new();
     private List<Waiter> _waiting = [];
     private bool _isAsking;
-    private volatile Reading? _latest;
+    private volatile ClockReading? _latest;
 
     /// <summary>
     /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is not a timestamp that PD has
@@ -96,7 +96,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         var response = await pd.AskAsync<TsoResponse>(call, () => new TsoRequest { Count = (uint)count }).ConfigureAwait(false);
         if (response.Timestamp is not { } highest || response.Count != count)
             throw call.Refused($"PD returned {response.Count} timestamps instead of {count}: does it run another version?");
-        _latest = new Reading(highest.Physical, environment.Time.GetTimestamp());
+        _latest = new ClockReading(highest.Physical, environment.Time.GetTimestamp());
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
         {
@@ -116,9 +116,9 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
             batch[i].Fail(why);
     }
 
-    private TimeSpan Remaining(Waiter waiter) => environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.Since);
+    private TimeSpan Remaining(Waiter waiter) => environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
 
-    private sealed record Reading(long Physical, long At);
+    private sealed record ClockReading(long Physical, long At);
 
     private sealed class Waiter : QueuedResult<ulong>
     {
@@ -128,13 +128,13 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         public Waiter(int count, Call call, long since, ICallerQueue callers)
             : base(callers)
         {
-            (Count, _call, Since) = (count, call, since);
+            (Count, _call, WaitingSince) = (count, call, since);
             _cancelled = call.Cancellation.UnsafeRegister(static self => ((Waiter)self!).OnCancelled(), this);
         }
 
         public int Count { get; }
 
-        public long Since { get; }
+        public long WaitingSince { get; }
 
         protected override void OnResuming() => _cancelled.Unregister();
 

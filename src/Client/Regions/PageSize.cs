@@ -20,14 +20,15 @@ internal sealed class PageSize(int maxPairs, int pageBytes)
     /// <param name="left">The number of pairs that the caller still needs.</param>
     public uint Next(long left) => (uint)Math.Min(left, _pairs);
 
-    public void Took(IReadOnlyCollection<KvPair> page) => Took(page.Count, page.Sum(pair => (long)pair.Key.Length + pair.Value.Length));
+    public void RecordPage(IReadOnlyCollection<KvPair> page) =>
+        RecordPage(page.Count, page.Sum(pair => (long)pair.Key.Length + pair.Value.Length));
 
-    public void Took(int pairs, long bytes)
+    public void RecordPage(int pairs, long bytes)
     {
         if (pairs > 0)
             _pairs = (int)Math.Clamp(pageBytes * (long)pairs / Math.Max(1, bytes), 1, Math.Min(maxPairs, (long)_pairs * Growth));
     }
 
     /// <summary>Called after the store was busy or its answer would have been too large. The next page has a single pair, which always fits.</summary>
-    public void WasRefused() => _pairs = 1;
+    public void RecordRefusal() => _pairs = 1;
 }

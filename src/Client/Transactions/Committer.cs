@@ -28,19 +28,19 @@ internal sealed class Committer
     /// served, and a client with a wrong timestamp may have read far in the future. Above this limit, the client gets the commit timestamp from PD.
     /// Otherwise, the next snapshots would not contain the commit.
     /// </summary>
-    private static readonly ulong _maxAhead = (ulong)TimestampLayout.Compose(2000, 0);
+    private static readonly ulong _maxCommitTsLead = (ulong)TimestampLayout.Compose(2000, 0);
 
     private readonly TxnCluster _cluster;
     private readonly ulong _startTs;
     private readonly PessimisticLocks? _locks;
-    private readonly List<OwnKey> _keys;
+    private readonly List<BufferedKey> _keys;
     private readonly List<ShareItem> _items;
 
     /// <summary>All keys except those that are only checked. These keys get a lock.</summary>
     private readonly List<ByteString> _locked;
     private readonly long _bytes;
     private readonly ByteString _primary;
-    private readonly bool _isShort;
+    private readonly bool _fitsAsyncCommit;
     private readonly Lock _gate = new();
     private bool _triedOnePhase;
     private bool _needsSecondPhase;
@@ -53,7 +53,7 @@ internal sealed class Committer
     /// <param name="keys">The keys to write, lock or check; at least one.</param>
     /// <param name="locks">The locks of a pessimistic transaction; null for an optimistic one.</param>
     public Committer(
-        TxnCluster cluster, ulong startTs, ulong minCommitTs, List<OwnKey> keys, ByteString primary, PessimisticLocks? locks)
+        TxnCluster cluster, ulong startTs, ulong minCommitTs, List<BufferedKey> keys, ByteString primary, PessimisticLocks? locks)
     {
         (_cluster, _startTs, _minCommitTs, _locks, _keys, _primary) = (cluster, startTs, minCommitTs, locks, keys, primary);
         (_items, _locked) = (new List<ShareItem>(keys.Count), new List<ByteString>(keys.Count));
@@ -69,7 +69,7 @@ internal sealed class Committer
         }
 
         // An async commit is decided by its locks. A key that is only checked has none, so the other locks would not show that the check has failed.
-        _isShort = _locked.Count == keys.Count && keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
+        _fitsAsyncCommit = _locked.Count == keys.Count && keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
     }
 
     private bool IsPrimary(ShareItem item) => item.RequestKey == _primary;
@@ -81,14 +81,15 @@ internal sealed class Committer
     {
         using var heartBeat = _locks is null && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
         var prewrite = _cluster.Start(
-            new Operation("commit of", Count: _keys.Count), _isShort ? CallKind.IdempotentWrite : CallKind.Read, cancellation, Timeout);
+            new Operation("commit of", Count: _keys.Count), _fitsAsyncCommit ? CallKind.IdempotentWrite : CallKind.Read,
+            cancellation, Timeout);
         try
         {
             // The stores choose the commit timestamp. It must be above every commit that this transaction may have seen.
-            if (_isShort && _minCommitTs == 0)
+            if (_fitsAsyncCommit && _minCommitTs == 0)
                 _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
-            if (_isShort)
-                _maxCommitTs = _minCommitTs + _maxAhead;
+            if (_fitsAsyncCommit)
+                _maxCommitTs = _minCommitTs + _maxCommitTsLead;
             // Write the primary lock first. A client that finds another lock of this transaction looks for the primary lock. If there is none, the
             // client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
@@ -99,13 +100,13 @@ internal sealed class Committer
         }
         catch (Exception e)
         {
-            return await SettleAsync(prewrite, e).ConfigureAwait(false);
+            return await RecoverFromFailureAsync(prewrite, e).ConfigureAwait(false);
         }
 
         if (_onePhaseCommitTs > 0)
             return _onePhaseCommitTs;
-        if (_isShort && !_needsSecondPhase)
-            return Finish(_minCommitTs, _locked);
+        if (_fitsAsyncCommit && !_needsSecondPhase)
+            return CommitLocksInBackground(_minCommitTs, _locked);
         return await CommitPrimaryAsync(cancellation).ConfigureAwait(false);
     }
 
@@ -115,7 +116,7 @@ internal sealed class Committer
 
     private async Task<IReadOnlyList<ShareItem>> PrewriteAsync(Call call, CachedRegion region, IReadOnlyList<ShareItem> share)
     {
-        var isWhole = _isShort && share.Count == _items.Count;
+        var isWhole = _fitsAsyncCommit && share.Count == _items.Count;
         if (_triedOnePhase && !isWhole && call.MayHaveHappened)
             throw call.Refused("the region of its keys was split in the meantime");
         _triedOnePhase |= isWhole;
@@ -124,7 +125,7 @@ internal sealed class Committer
             return share;
         if (response.Errors.Count == 0)
         {
-            Take(response, isWhole);
+            RecordPrewrite(response, isWhole);
             return [];
         }
 
@@ -134,7 +135,7 @@ internal sealed class Committer
             // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could even cause a deadlock, because
             // the other transaction may wait for this one's locks.
             if (_locks is null && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
-                throw KeyErrors.Overtaken(inTheWay, _cluster.Keys);
+                throw KeyErrors.ConflictWithLaterLock(inTheWay, _cluster.Keys);
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         }
 
@@ -155,7 +156,7 @@ internal sealed class Committer
             MinCommitTs = Math.Max(_minCommitTs, Math.Max(_startTs, _locks?.ForUpdateTs ?? 0) + 1),
             MaxCommitTs = _maxCommitTs,
             TryOnePc = isWhole,
-            UseAsyncCommit = _isShort && !isWhole,
+            UseAsyncCommit = _fitsAsyncCommit && !isWhole,
             ForUpdateTs = _locks?.ForUpdateTs ?? 0,
         };
         for (var i = 0; i < share.Count; i++)
@@ -178,7 +179,7 @@ internal sealed class Committer
         return request;
     }
 
-    private void Take(PrewriteResponse response, bool isWhole)
+    private void RecordPrewrite(PrewriteResponse response, bool isWhole)
     {
         lock (_gate)
         {
@@ -209,7 +210,7 @@ internal sealed class Committer
                     CommitVersion = commitTs,
                 }).ConfigureAwait(false);
                 if (response.Error is null)
-                    return Finish(Math.Max(commitTs, response.CommitVersion), _locked.Where(key => key != _primary));
+                    return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), _locked.Where(key => key != _primary));
                 // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit timestamp.
                 if (response.Error.CommitTsExpired is null)
                     throw KeyErrors.ToException(response.Error, call, _cluster.Keys);
@@ -217,17 +218,17 @@ internal sealed class Committer
         }
         catch (Exception e)
         {
-            return await SettleAsync(call, e).ConfigureAwait(false);
+            return await RecoverFromFailureAsync(call, e).ConfigureAwait(false);
         }
     }
 
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
-    private ulong Finish(ulong commitTs, IEnumerable<ByteString> locked)
+    private ulong CommitLocksInBackground(ulong commitTs, IEnumerable<ByteString> locked)
     {
         var keys = ShareItem.Of(locked);
         if (keys.Count > 0)
             _cluster.Background.Run(() => _cluster.SendAllAsync(
-                Behind("commit of secondary locks"), keys,
+                StartBackgroundCall("commit of secondary locks"), keys,
                 share => new CommitRequest
                 {
                     Keys = { share },
@@ -244,18 +245,18 @@ internal sealed class Committer
     /// they leave it open, the transaction is rolled back, so that late requests have no effect. Throws unless the transaction is committed.
     /// </summary>
     /// <returns>The commit timestamp, if the transaction is committed after all.</returns>
-    private async Task<ulong> SettleAsync(Call step, Exception failure)
+    private async Task<ulong> RecoverFromFailureAsync(Call step, Exception failure)
     {
         if (!step.MayHaveHappened)
         {
             // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a contended key.
-            if (_hasPrewritten || _locks is not null || !_isShort)
+            if (_hasPrewritten || _locks is not null || !_fitsAsyncCommit)
                 RollBack();
         }
         else if (failure is OperationCanceledException)
-            _cluster.Background.Run(async () => Conclude(
-                await _cluster.Locks.DecideAsync(Behind("looking up the outcome of a cancelled commit"), _primary, _startTs).ConfigureAwait(false)));
-        else if (Conclude(await DecideAsync(step, failure).ConfigureAwait(false)) is { } commitTs)
+            _cluster.Background.Run(async () => ResolveLocks(
+                await _cluster.Locks.DecideAsync(StartBackgroundCall("looking up the outcome of a cancelled commit"), _primary, _startTs).ConfigureAwait(false)));
+        else if (ResolveLocks(await DecideAsync(step, failure).ConfigureAwait(false)) is { } commitTs)
             return commitTs;
         else if (failure is UndeterminedException)
             throw new TxnAbortedException(
@@ -267,10 +268,10 @@ internal sealed class Committer
 
     /// <summary>Commits or rolls back the transaction's locks in the background, according to its outcome.</summary>
     /// <returns>The commit timestamp; null if the transaction is rolled back.</returns>
-    private ulong? Conclude(TxnStatus status)
+    private ulong? ResolveLocks(TxnStatus status)
     {
-        if (status.Fate == TxnFate.Committed)
-            return Finish(status.CommitTs, _locked);
+        if (status.State == TxnState.Committed)
+            return CommitLocksInBackground(status.CommitTs, _locked);
         RollBack();
         return null;
     }
@@ -298,9 +299,9 @@ internal sealed class Committer
     {
         if (_locked.Count > 0)
             _cluster.Background.Run(() => _cluster.SendAllAsync(
-                Behind("rollback"), ShareItem.Of(_locked),
+                StartBackgroundCall("rollback"), ShareItem.Of(_locked),
                 share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }));
     }
 
-    private Call Behind(string what) => _cluster.Start(new Operation(what), CallKind.Read, CancellationToken.None, Timeout);
+    private Call StartBackgroundCall(string what) => _cluster.Start(new Operation(what), CallKind.Read, CancellationToken.None, Timeout);
 }

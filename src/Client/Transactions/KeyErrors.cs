@@ -49,7 +49,7 @@ internal static class KeyErrors
     };
 
     /// <summary>Returns the conflict of an optimistic transaction that has found the lock of a transaction that began later.</summary>
-    public static WriteConflictException Overtaken(LockInfo held, KeySpace keys) => new(
+    public static WriteConflictException ConflictWithLaterLock(LockInfo held, KeySpace keys) => new(
         $"{Describe(held, keys)}, which began after this one: run this one again", UserKey(held.Key, keys), conflictTimestamp: 0);
 
     private static KeyExistsException Exists(Google.Protobuf.ByteString key, KeySpace keys) =>

@@ -18,15 +18,15 @@ internal sealed class LockResolver
     public LockResolver(TxnCluster cluster) => (_cluster, _transactions) = (cluster, new TransactionResolver(ResolveInBackground));
 
     /// <summary>Handles the locks that a read has found. The caller can then try again, with the updated <paramref name="passed"/>.</summary>
-    public async Task LetReadPassAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, PassedLocks passed)
+    public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, PassedLocks passed)
     {
         LockInfo? inTheWay = null;
         var requests = new Requests(_cluster, call);
-        var now = await _cluster.AboutNowAsync(call.Aside()).ConfigureAwait(false);
+        var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
         await TransactionResolver.ForEachAsync(locks.GroupBy(l => l.LockVersion), async ofOne =>
         {
             var status = await _transactions.StatusAsync(requests, ofOne.First(), readTs, now).ConfigureAwait(false);
-            if (status.Fate == TxnFate.Open)
+            if (status.State == TxnState.Open)
             {
                 inTheWay = ofOne.First();
                 return;
@@ -45,7 +45,7 @@ internal sealed class LockResolver
     /// <returns>A lock that could not be removed; null if there is none.</returns>
     public async Task<LockInfo?> ClearAsync(Call call, IReadOnlyList<LockInfo> locks)
     {
-        var now = await _cluster.AboutNowAsync(call.Aside()).ConfigureAwait(false);
+        var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
         var inTheWay = await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false);
         NoteLock(call, inTheWay ?? locks[0]);
         return inTheWay;
@@ -66,7 +66,7 @@ internal sealed class LockResolver
             .ConfigureAwait(false);
         // Garbage collection removes the record of a committed transaction once other transactions have written the key. A missing record then proves
         // nothing.
-        if (status.Fate != TxnFate.Committed && _cluster.SafePoints.MayBeLate(startTs)
+        if (status.State != TxnState.Committed && _cluster.SafePoints.MayBeCollected(startTs)
             && startTs < await _cluster.GcSafePointAsync(call).ConfigureAwait(false))
             throw new UndeterminedException(
                 $"the transaction that began at {startTs} is older than the GC safe point, so its outcome may no longer be stored: read its keys");
@@ -97,11 +97,11 @@ internal sealed class LockResolver
     private sealed class Requests(TxnCluster cluster, Call call) : ILockRequests
     {
         public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build) where T : class, IRegionResponse =>
-            cluster.Router.SendAsync<T>(call.Aside(), key, build);
+            cluster.Router.SendAsync<T>(call.ForAuxiliaryRequests(), key, build);
 
         public Task SendAllAsync(
             IEnumerable<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build, Action<IRegionResponse, int>? take) =>
-            cluster.SendAllAsync(call.Aside(), ShareItem.Of(keys), build, take);
+            cluster.SendAllAsync(call.ForAuxiliaryRequests(), ShareItem.Of(keys), build, take);
 
         public Exception ToException(KeyError error) => KeyErrors.ToException(error, call, cluster.Keys);
     }

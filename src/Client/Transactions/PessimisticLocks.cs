@@ -83,7 +83,7 @@ internal sealed class PessimisticLocks : IDisposable
             return;
         using var attempt = call.StartAttempt(call.Remaining);
         await _released.WaitAsync(attempt.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        call.ThrowIfOver();
+        call.ThrowIfEnded();
     }
 
     /// <summary>Stops the heartbeats.</summary>
@@ -117,7 +117,7 @@ internal sealed class PessimisticLocks : IDisposable
         public Exception? Conflict { get; private set; }
 
         /// <summary>True if a running transaction has locked one of the keys.</summary>
-        private bool _isHeldUp;
+        private bool _isBlocked;
 
         /// <returns>False if a key was written after <see cref="ForUpdateTs"/>.</returns>
         public async Task<bool> TryAsync()
@@ -130,16 +130,16 @@ internal sealed class PessimisticLocks : IDisposable
         private async Task<IReadOnlyList<ShareItem>> LockAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> share)
         {
             var asked = _cluster.Time.GetTimestamp();
-            var storeWait = _isHeldUp ? StoreWait : FirstStoreWait;
-            if (Left < storeWait)
-                storeWait = Left;
+            var storeWait = _isBlocked ? StoreWait : FirstStoreWait;
+            if (RemainingWait < storeWait)
+                storeWait = RemainingWait;
             var response = await _cluster.Router.TryAsync<PessimisticLockResponse>(part, region, () => Request(share, storeWait))
                 .ConfigureAwait(false);
             if (response is null)
                 return share;
             if (response.Errors.Count == 0)
             {
-                Take(response, share);
+                RecordLocks(response, share);
                 return [];
             }
 
@@ -159,8 +159,8 @@ internal sealed class PessimisticLocks : IDisposable
             var met = KeyErrors.LocksIn(response.Errors, part, _cluster.Keys);
             if (await _cluster.Locks.ClearAsync(part, met).ConfigureAwait(false) is not { } inTheWay)
                 return share;
-            _isHeldUp = true;
-            if (Left == TimeSpan.Zero)
+            _isBlocked = true;
+            if (RemainingWait == TimeSpan.Zero)
                 throw new LockTimeoutException(
                     $"{KeyErrors.Describe(inTheWay, _cluster.Keys)}, which did not release it within {wait!.Value.TotalSeconds:0.###} s: "
                         + "try again, or wait longer");
@@ -171,7 +171,7 @@ internal sealed class PessimisticLocks : IDisposable
             return share;
         }
 
-        private void Take(PessimisticLockResponse response, IReadOnlyList<ShareItem> share)
+        private void RecordLocks(PessimisticLockResponse response, IReadOnlyList<ShareItem> share)
         {
             if (IsForced)
             {
@@ -185,7 +185,7 @@ internal sealed class PessimisticLocks : IDisposable
                 Taken[share[i].Index] = new TakenLock(response.NotFounds[i] ? null : response.Values[i]);
         }
 
-        private TimeSpan Left
+        private TimeSpan RemainingWait
         {
             get
             {

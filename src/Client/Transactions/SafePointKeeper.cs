@@ -68,7 +68,7 @@ internal sealed class SafePointKeeper
     /// Returns whether garbage collection may have passed a timestamp, even if it is held. A client that was suspended may have missed the time to
     /// register, which only the machine's clock shows.
     /// </summary>
-    public bool MayBeLate(ulong timestamp)
+    public bool MayBeCollected(ulong timestamp)
     {
         var began = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
         return AgeOf(timestamp) >= Options.RegisterAfter || _environment.Time.GetUtcNow() - began >= Options.RegisterAfter;

@@ -58,7 +58,7 @@ internal sealed class TxnCluster
         (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false)).GcState.GcSafePoint;
 
     /// <summary>Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no timestamp yet.</summary>
-    public ValueTask<ulong> AboutNowAsync(Call call) =>
+    public ValueTask<ulong> ApproximateNowAsync(Call call) =>
         _connection.Timestamps.Estimate is not 0 and var now ? new(now) : new(TimestampAsync(call));
 
     /// <summary>

@@ -5,7 +5,7 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>A key that a transaction writes or locks, and what it is going to do with the key.</summary>
-internal sealed class OwnKey(ByteString requestKey)
+internal sealed class BufferedKey(ByteString requestKey)
 {
     public ByteString RequestKey { get; } = requestKey;
 
@@ -25,8 +25,8 @@ internal sealed class OwnKey(ByteString requestKey)
 
     public bool IsWritten => Op != Op.Lock;
 
-    /// <summary>The index of the buffer's last note about an earlier state of the key; negative if there is none.</summary>
-    public int NotedAt { get; set; } = -1;
+    /// <summary>The index of the key's last record in the buffer's undo log; negative if there is none.</summary>
+    public int UndoIndex { get; set; } = -1;
 
     /// <summary>Reads the key without asking a store. This works if the transaction has written the key or holds a pessimistic lock on it.</summary>
     public bool TryRead(out ByteString? value)
@@ -44,20 +44,20 @@ internal sealed class OwnKey(ByteString requestKey)
 /// <summary>The keys that a transaction writes or locks, in key order. One caller at a time.</summary>
 internal sealed class WriteBuffer(TikvClientOptions settings)
 {
-    private static readonly Comparer<OwnKey> KeyOrder =
-        Comparer<OwnKey>.Create((a, b) => ByteStringOrder.Instance.Compare(a.RequestKey, b.RequestKey));
+    private static readonly Comparer<BufferedKey> KeyOrder =
+        Comparer<BufferedKey>.Create((a, b) => ByteStringOrder.Instance.Compare(a.RequestKey, b.RequestKey));
 
-    private readonly SortedSet<OwnKey> _keys = new(KeyOrder);
+    private readonly SortedSet<BufferedKey> _keys = new(KeyOrder);
     private long _bytes;
 
     /// <summary>The earlier states of changed keys, at most one per key and mark. Null: there are no marks.</summary>
-    private List<Noted>? _notes;
+    private List<UndoRecord>? _undoLog;
 
     private int _lastMark;
 
-    private readonly record struct Noted(OwnKey Key, bool IsNew, Op Op, ByteString Value, int NotedBefore);
+    private readonly record struct UndoRecord(BufferedKey Key, bool IsNew, Op Op, ByteString Value, int PreviousUndoIndex);
 
-    public IReadOnlyCollection<OwnKey> Keys => _keys;
+    public IReadOnlyCollection<BufferedKey> Keys => _keys;
 
     /// <summary>
     /// The key whose record decides about the whole transaction: the first one that was added. It remains the same even if that write is undone,
@@ -65,12 +65,12 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// </summary>
     public ByteString? Primary { get; private set; }
 
-    public OwnKey? Find(ByteString requestKey) => _keys.TryGetValue(new OwnKey(requestKey), out var own) ? own : null;
+    public BufferedKey? Find(ByteString requestKey) => _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
 
     /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
     public void Put(ByteString requestKey, ByteString value)
     {
-        var own = Enter(requestKey, value.Length);
+        var own = AddForChange(requestKey, value.Length);
         own.Op = own.Op is Op.Insert or Op.CheckNotExists ? Op.Insert : Op.Put;
         own.Value = value;
     }
@@ -83,7 +83,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         var isKnown = false;
         if (Find(requestKey) is { } known && (isKnown = known.TryRead(out var present)) && present is not null)
             return false;
-        var own = Enter(requestKey, value.Length);
+        var own = AddForChange(requestKey, value.Length);
         own.Op = isKnown && own.Op != Op.CheckNotExists ? Op.Put : Op.Insert;
         own.Value = value;
         return true;
@@ -92,28 +92,28 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
     public void Delete(ByteString requestKey)
     {
-        var own = Enter(requestKey, 0);
+        var own = AddForChange(requestKey, 0);
         own.Op = own.Op is Op.Insert or Op.CheckNotExists ? Op.CheckNotExists : Op.Del;
         own.Value = ByteString.Empty;
     }
 
     /// <summary>Adds a key that is locked and not written. The commit makes sure that no other transaction has written it since the snapshot.</summary>
     /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
-    public OwnKey Lock(ByteString requestKey) => Find(requestKey) ?? Enter(requestKey, 0);
+    public BufferedKey Lock(ByteString requestKey) => Find(requestKey) ?? AddForChange(requestKey, 0);
 
     /// <summary>Checks that more keys fit into the transaction, before the client locks them at the stores.</summary>
     /// <param name="newKeys">The keys to add; none of them may be in the buffer.</param>
     /// <exception cref="TxnTooLargeException"/>
-    public void CheckRoom(IReadOnlyCollection<ByteString> newKeys) =>
+    public void CheckCapacity(IReadOnlyCollection<ByteString> newKeys) =>
         CheckLimits(_keys.Count + newKeys.Count, _bytes + newKeys.Sum(key => (long)key.Length));
 
     /// <param name="end">The exclusive end of the range; empty means no limit.</param>
     /// <returns>The keys in the range whose values the transaction knows without asking a store, in key order.</returns>
-    public List<OwnKey> Range(ByteString start, ByteString end)
+    public List<BufferedKey> Range(ByteString start, ByteString end)
     {
         if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)
             return [];
-        return [.. _keys.GetViewBetween(new OwnKey(start), last)
+        return [.. _keys.GetViewBetween(new BufferedKey(start), last)
             .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
             .Where(own => own.TryRead(out _))];
     }
@@ -121,25 +121,25 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// <returns>A mark for <see cref="Restore"/>.</returns>
     public int Mark()
     {
-        _notes ??= [];
-        return _lastMark = _notes.Count;
+        _undoLog ??= [];
+        return _lastMark = _undoLog.Count;
     }
 
     /// <summary>Restores the state of the keys at the mark. Pessimistic locks and the primary key remain. Later marks become invalid.</summary>
     public void Restore(int mark)
     {
-        for (var i = _notes!.Count - 1; i >= mark; i--)
+        for (var i = _undoLog!.Count - 1; i >= mark; i--)
         {
-            var (own, isNew, op, value, notedBefore) = _notes[i];
+            var (own, isNew, op, value, previousUndoIndex) = _undoLog[i];
             _bytes += value.Length - own.Value.Length;
-            (own.Op, own.Value, own.NotedAt) = (op, value, notedBefore);
+            (own.Op, own.Value, own.UndoIndex) = (op, value, previousUndoIndex);
             if (!isNew || own.IsLocked || own.RequestKey == Primary)
                 continue;
             _keys.Remove(own);
             _bytes -= own.RequestKey.Length;
         }
 
-        _notes.RemoveRange(mark, _notes.Count - mark);
+        _undoLog.RemoveRange(mark, _undoLog.Count - mark);
         _lastMark = mark;
     }
 
@@ -147,25 +147,25 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     public void Clear()
     {
         _keys.Clear();
-        _notes = null;
+        _undoLog = null;
     }
 
-    private OwnKey Enter(ByteString requestKey, int valueBytes)
+    private BufferedKey AddForChange(ByteString requestKey, int valueBytes)
     {
         var own = Find(requestKey);
-        var entered = own ?? new OwnKey(requestKey);
-        var bytes = _bytes + Size(entered, valueBytes) - (own is null ? 0 : Size(own, own.Value.Length));
+        var changed = own ?? new BufferedKey(requestKey);
+        var bytes = _bytes + Size(changed, valueBytes) - (own is null ? 0 : Size(own, own.Value.Length));
         CheckLimits(_keys.Count + (own is null ? 1 : 0), bytes);
         _bytes = bytes;
-        if (_notes is not null && entered.NotedAt < _lastMark)
+        if (_undoLog is not null && changed.UndoIndex < _lastMark)
         {
-            _notes.Add(new Noted(entered, own is null, entered.Op, entered.Value, entered.NotedAt));
-            entered.NotedAt = _notes.Count - 1;
+            _undoLog.Add(new UndoRecord(changed, own is null, changed.Op, changed.Value, changed.UndoIndex));
+            changed.UndoIndex = _undoLog.Count - 1;
         }
 
-        _keys.Add(entered);
+        _keys.Add(changed);
         Primary ??= requestKey;
-        return entered;
+        return changed;
     }
 
     private void CheckLimits(int count, long bytes)
@@ -176,5 +176,5 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
                     + $"{settings.MaxTransactionBytes} bytes: split it into several transactions");
     }
 
-    private static long Size(OwnKey own, int valueBytes) => own.RequestKey.Length + valueBytes;
+    private static long Size(BufferedKey own, int valueBytes) => own.RequestKey.Length + valueBytes;
 }

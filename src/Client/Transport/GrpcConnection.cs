@@ -43,7 +43,7 @@ internal sealed class GrpcConnection : IDisposable
 
     /// <summary>Checks whether the server answers.</summary>
     /// <returns>True if the server has answered, with whatever status.</returns>
-    public async Task<bool> IsThereAsync(TimeSpan patience)
+    public async Task<bool> PingAsync(TimeSpan patience)
     {
         try
         {

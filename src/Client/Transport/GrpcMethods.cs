@@ -65,7 +65,7 @@ internal static class GrpcMethods
 
     private static void Serialize(UnaryRequest request, SerializationContext context)
     {
-        if (!request.Delivery.TryLeave())
+        if (!request.Delivery.TryMarkSent())
             throw new OperationCanceledException("the caller gave up before there was a connection");
         Write(request.Message, context);
     }

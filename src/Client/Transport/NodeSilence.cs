@@ -10,12 +10,12 @@ internal sealed class NodeSilence
     /// The number of checks within the time for which a node may be silent. Checks are counted instead of time, so that a pause of the client itself
     /// does not count.
     /// </summary>
-    public const int Questions = 4;
+    public const int ChecksPerTimeout = 4;
 
     private int _unanswered;
 
     /// <summary>Records that the node has sent something, whatever it was. Thread-safe.</summary>
-    public void Heard() => Volatile.Write(ref _unanswered, 0);
+    public void RecordActivity() => Volatile.Write(ref _unanswered, 0);
 
     /// <summary>
     /// Called at regular intervals, by one thread at a time. If it returns false and a request is waiting, the caller asks the node whether it is
@@ -26,7 +26,7 @@ internal sealed class NodeSilence
     public bool Check(bool isAwaited)
     {
         var unanswered = Volatile.Read(ref _unanswered);
-        var isSilent = isAwaited && unanswered == Questions;
+        var isSilent = isAwaited && unanswered == ChecksPerTimeout;
         Interlocked.CompareExchange(ref _unanswered, isAwaited && !isSilent ? unanswered + 1 : 0, unanswered);
         return isSilent;
     }

@@ -51,12 +51,12 @@ internal sealed class StoreConnection : IAsyncDisposable
     {
         (_connector, _address, _options, _callers, _isPipelined) = (connector, address, options, callers, isPipelined);
         _connection = new GrpcConnection(connector, address);
-        _watchInterval = options.SilenceTimeout / NodeSilence.Questions;
+        _watchInterval = options.SilenceTimeout / NodeSilence.ChecksPerTimeout;
         _watch = new Timer(static self => ((StoreConnection)self!).CheckSilence(), this, Timeout.Infinite, Timeout.Infinite);
         _running = Task.Run(RunAsync);
     }
 
-    private bool IsAwaited => Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
+    private bool HasWaitingRequests => Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
 
     private bool HasFullBatch => Volatile.Read(ref _queued) >= Math.Min(
         _options.MaxBatchRequests, _isPipelined ? Math.Max(MinPipelinedBatch, Volatile.Read(ref _inProgress) / PipelinedBatches) : int.MaxValue);
@@ -83,7 +83,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         {
             Watch();
             var response = await _connection.CallAsync(request, delivery, attempt).ConfigureAwait(false);
-            _silence.Heard();
+            _silence.RecordActivity();
             return response;
         }
         finally
@@ -188,7 +188,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         while (batch.RequestIds.Count < _options.MaxBatchRequests && bytes < _options.MaxBatchBytes && _waiting.Reader.TryRead(out var next))
         {
             Interlocked.Decrement(ref _queued);
-            if (!next.Delivery.TryLeave())
+            if (!next.Delivery.TryMarkSent())
                 continue;
             bytes += next.Request.CalculateSize();
             next.Id = ++_lastId;
@@ -209,8 +209,8 @@ internal sealed class StoreConnection : IAsyncDisposable
         {
             while (await answers.MoveNext(CancellationToken.None).ConfigureAwait(false))
             {
-                _silence.Heard();
-                Take(answers.Current);
+                _silence.RecordActivity();
+                CompleteRequests(answers.Current);
             }
         }
         finally
@@ -219,7 +219,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         }
     }
 
-    private void Take(BatchCommandsResponse batch)
+    private void CompleteRequests(BatchCommandsResponse batch)
     {
         for (var i = 0; i < batch.RequestIds.Count && i < batch.Responses.Count; i++)
         {
@@ -259,19 +259,19 @@ internal sealed class StoreConnection : IAsyncDisposable
 
     private void CheckSilence()
     {
-        if (!IsAwaited)
+        if (!HasWaitingRequests)
         {
-            _silence.Heard();
+            _silence.RecordActivity();
             _watch.Change(Timeout.Infinite, Timeout.Infinite);
             Volatile.Write(ref _isWatched, 0);
-            if (IsAwaited)
+            if (HasWaitingRequests)
                 Watch();
             return;
         }
 
         if (!_silence.Check(isAwaited: true))
         {
-            _ = AskForSignOfLifeAsync(_connection);
+            _ = ProbeAsync(_connection);
             return;
         }
 
@@ -283,9 +283,9 @@ internal sealed class StoreConnection : IAsyncDisposable
             _connection.Dispose();
     }
 
-    private async Task AskForSignOfLifeAsync(GrpcConnection connection)
+    private async Task ProbeAsync(GrpcConnection connection)
     {
-        if (await connection.IsThereAsync(_options.SilenceTimeout).ConfigureAwait(false))
-            _silence.Heard();
+        if (await connection.PingAsync(_options.SilenceTimeout).ConfigureAwait(false))
+            _silence.RecordActivity();
     }
 }

@@ -28,24 +28,24 @@ internal sealed partial class PdPages
     private void MapRules(RouteGroupBuilder api)
     {
         api.MapGet("/config/rules", (CancellationToken c) =>
-            AnswerAsync(c, async asked => Json((await RulesAsync(asked, RuleGroup)).Select(Describe))));
+            AnswerAsync(c, async page => Json((await RulesAsync(page, RuleGroup)).Select(Describe))));
         api.MapGet("/config/rules/group/{group}", (string group, CancellationToken c) =>
-            AnswerAsync(c, async asked => Json((await RulesAsync(asked, group)).Select(Describe))));
-        api.MapGet("/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, async asked =>
-            Json(Describe((await RulesAsync(asked, group)).FirstOrDefault(r => r.Rule.Id == id) ?? throw NoRule(group, id)))));
-        api.MapPost("/config/rule", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked => ChangeRulesAsync(asked, [body])));
-        api.MapPost("/config/rules/batch", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked => body.ValueKind == JsonValueKind.Array
-            ? ChangeRulesAsync(asked, body.EnumerateArray())
+            AnswerAsync(c, async page => Json((await RulesAsync(page, group)).Select(Describe))));
+        api.MapGet("/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, async page =>
+            Json(Describe((await RulesAsync(page, group)).FirstOrDefault(r => r.Rule.Id == id) ?? throw NoRule(group, id)))));
+        api.MapPost("/config/rule", (JsonElement body, CancellationToken c) => AnswerAsync(c, page => ChangeRulesAsync(page, [body])));
+        api.MapPost("/config/rules/batch", (JsonElement body, CancellationToken c) => AnswerAsync(c, page => body.ValueKind == JsonValueKind.Array
+            ? ChangeRulesAsync(page, body.EnumerateArray())
             : throw Invalid("the body must be a list of rules")));
-        api.MapDelete("/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, asked => group == RuleGroup
-            ? ChangeAsync<ChangePlacementRuleResponse>(asked, new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true })
+        api.MapDelete("/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, page => group == RuleGroup
+            ? ChangeAsync<ChangePlacementRuleResponse>(page, new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true })
             : throw NoRule(group, id)));
     }
 
     private static Exception NoRule(string group, string id) => NotFound($"there is no placement rule {id} in group {group}");
 
-    private async Task<IEnumerable<PlacementRuleStatus>> RulesAsync(Asked asked, string group) =>
-        group == RuleGroup ? (await AskAsync<ListPlacementRulesResponse>(asked, new ListPlacementRulesRequest())).Rules : [];
+    private async Task<IEnumerable<PlacementRuleStatus>> RulesAsync(PageContext page, string group) =>
+        group == RuleGroup ? (await AskAsync<ListPlacementRulesResponse>(page, new ListPlacementRulesRequest())).Rules : [];
 
     private static object Describe(PlacementRuleStatus status) => new
     {
@@ -59,18 +59,18 @@ internal sealed partial class PdPages
     };
 
     /// <summary>Changes the rules in their order, up to the first that PD refuses.</summary>
-    private async Task<IResult> ChangeRulesAsync(Asked asked, IEnumerable<JsonElement> changes)
+    private async Task<IResult> ChangeRulesAsync(PageContext page, IEnumerable<JsonElement> changes)
     {
         var requests = changes.Select(ParseRuleChange).ToList();
-        await CheckRegionKeysAsync(asked, requests.SelectMany(r => new[] { r.Rule.StartKey, r.Rule.EndKey }));
+        await CheckRegionKeysAsync(page, requests.SelectMany(r => new[] { r.Rule.StartKey, r.Rule.EndKey }));
         // pd-ctl saves all rules that it has loaded. Those that are unchanged are left alone, among them the default rule, which can't be changed.
-        var shown = (await RulesAsync(asked, RuleGroup)).ToDictionary(r => r.Rule.Id, r => new PlacementRule(r.Rule) { Count = r.Replicas });
+        var shown = (await RulesAsync(page, RuleGroup)).ToDictionary(r => r.Rule.Id, r => new PlacementRule(r.Rule) { Count = r.Replicas });
         foreach (var request in requests)
         {
             if (!request.Remove && request.Rule.Equals(shown.GetValueOrDefault(request.Rule.Id)))
                 continue;
             shown.Remove(request.Rule.Id);
-            await ChangeAsync<ChangePlacementRuleResponse>(asked, request);
+            await ChangeAsync<ChangePlacementRuleResponse>(page, request);
         }
 
         return Done();

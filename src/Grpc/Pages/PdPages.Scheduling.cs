@@ -35,72 +35,72 @@ internal sealed partial class PdPages
     private void MapScheduling(RouteGroupBuilder api)
     {
         api.MapGet("/regions/check/{name}", (string name, CancellationToken c) => _checks.TryGetValue(name, out var problem)
-            ? AnswerAsync(c, asked => ListAsync(asked, new ListRegionsRequest { Problem = problem }))
+            ? AnswerAsync(c, page => ListAsync(page, new ListRegionsRequest { Problem = problem }))
             : Task.FromResult(Json($"unknown check {name}: use one of {string.Join(", ", _checks.Keys)}", StatusCodes.Status400BadRequest)));
         foreach (var (name, order) in new[]
         {
             ("size", RegionOrder.BySize), ("keys", RegionOrder.ByKeys), ("writeflow", RegionOrder.ByWrites), ("readflow", RegionOrder.ByReads),
         })
             api.MapGet($"/regions/{name}", (uint? limit, CancellationToken c) =>
-                AnswerAsync(c, asked => ListAsync(asked, new ListRegionsRequest { Order = order, Limit = limit ?? 16 })));
-        api.MapGet("/regions/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, async asked =>
-            await ListAsync(asked, new ListRegionsRequest { StoreId = (await FindStoreAsync(asked, id)).Store.Id })));
+                AnswerAsync(c, page => ListAsync(page, new ListRegionsRequest { Order = order, Limit = limit ?? 16 })));
+        api.MapGet("/regions/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, async page =>
+            await ListAsync(page, new ListRegionsRequest { StoreId = (await FindStoreAsync(page, id)).Store.Id })));
 
-        api.MapGet("/operators", (CancellationToken c) => AnswerAsync(c, asked => OperatorsAsync(asked, ended: false)));
-        api.MapGet("/operators/records", (CancellationToken c) => AnswerAsync(c, asked => OperatorsAsync(asked, ended: true)));
-        api.MapGet("/operators/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, asked => OperatorAsync(asked, id)));
-        api.MapPost("/operators", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
-            Text(body, "name") == "split-region" ? SplitAsync(asked, body) : ChangeAsync<AddOperatorResponse>(asked, ParseOperator(body))));
+        api.MapGet("/operators", (CancellationToken c) => AnswerAsync(c, page => OperatorsAsync(page, ended: false)));
+        api.MapGet("/operators/records", (CancellationToken c) => AnswerAsync(c, page => OperatorsAsync(page, ended: true)));
+        api.MapGet("/operators/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, page => OperatorAsync(page, id)));
+        api.MapPost("/operators", (JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
+            Text(body, "name") == "split-region" ? SplitAsync(page, body) : ChangeAsync<AddOperatorResponse>(page, ParseOperator(body))));
         api.MapDelete("/operators/{id}", (ulong id, CancellationToken c) =>
-            AnswerAsync(c, asked => ChangeAsync<CancelOperatorResponse>(asked, new CancelOperatorRequest { RegionId = id })));
+            AnswerAsync(c, page => ChangeAsync<CancelOperatorResponse>(page, new CancelOperatorRequest { RegionId = id })));
 
-        api.MapGet("/schedulers", (string? status, CancellationToken c) => AnswerAsync(c, asked => SchedulersAsync(asked, status)));
+        api.MapGet("/schedulers", (string? status, CancellationToken c) => AnswerAsync(c, page => SchedulersAsync(page, status)));
         api.MapPost("/schedulers", (JsonElement body, CancellationToken c) =>
-            AnswerAsync(c, asked => AddSchedulerAsync(asked, Text(body, "name"), body)));
-        api.MapPost("/schedulers/{name}", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
+            AnswerAsync(c, page => AddSchedulerAsync(page, Text(body, "name"), body)));
+        api.MapPost("/schedulers/{name}", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
         {
             var seconds = Math.Min(Number(body, "delay"), uint.MaxValue);
-            return ChangeSchedulersAsync(asked, name, seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause, seconds * 1000);
+            return ChangeSchedulersAsync(page, name, seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause, seconds * 1000);
         }));
         api.MapDelete("/schedulers/{name}", (string name, CancellationToken c) =>
-            AnswerAsync(c, asked => ChangeSchedulersAsync(asked, name, SchedulerChange.Remove)));
+            AnswerAsync(c, page => ChangeSchedulersAsync(page, name, SchedulerChange.Remove)));
         // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths change.
-        api.MapPost("/scheduler-config/{name}/config", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
-            IsMissing(Field(body, "store_id")) ? throw Invalid("the only setting of a scheduler is store_id") : AddSchedulerAsync(asked, name, body)));
+        api.MapPost("/scheduler-config/{name}/config", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
+            IsMissing(Field(body, "store_id")) ? throw Invalid("the only setting of a scheduler is store_id") : AddSchedulerAsync(page, name, body)));
         api.MapDelete("/scheduler-config/{name}/delete/{id}", (string name, ulong id, CancellationToken c) =>
-            AnswerAsync(c, asked => ChangeSchedulersAsync(asked, $"{name}-{id}", SchedulerChange.Remove)));
+            AnswerAsync(c, page => ChangeSchedulersAsync(page, $"{name}-{id}", SchedulerChange.Remove)));
 
-        api.MapDelete("/store/{id}", (ulong id, bool? force, CancellationToken c) => AnswerAsync(c, async asked =>
+        api.MapDelete("/store/{id}", (ulong id, bool? force, CancellationToken c) => AnswerAsync(c, async page =>
         {
-            await FindStoreAsync(asked, id);
-            return await ChangeAsync<RemoveStoreResponse>(asked, new RemoveStoreRequest { StoreId = id, PhysicallyDestroyed = force == true });
+            await FindStoreAsync(page, id);
+            return await ChangeAsync<RemoveStoreResponse>(page, new RemoveStoreRequest { StoreId = id, PhysicallyDestroyed = force == true });
         }));
-        api.MapPost("/store/{id}/state", (ulong id, string? state, CancellationToken c) => AnswerAsync(c, async asked =>
+        api.MapPost("/store/{id}/state", (ulong id, string? state, CancellationToken c) => AnswerAsync(c, async page =>
         {
-            await FindStoreAsync(asked, id);
+            await FindStoreAsync(page, id);
             return state == "Up"
-                ? await ChangeAsync<CancelStoreRemovalResponse>(asked, new CancelStoreRemovalRequest { StoreId = id })
+                ? await ChangeAsync<CancelStoreRemovalResponse>(page, new CancelStoreRemovalRequest { StoreId = id })
                 : throw Invalid("the only state that can be set is Up, which cancels a removal");
         }));
     }
 
-    private async Task<IResult> ListAsync(Asked asked, ListRegionsRequest request)
+    private async Task<IResult> ListAsync(PageContext page, ListRegionsRequest request)
     {
-        var response = await AskAsync<ListRegionsResponse>(asked, request);
+        var response = await AskAsync<ListRegionsResponse>(page, request);
         return Json(new { response.Regions.Count, Regions = response.Regions.Select(r => Describe(r.Region, r.Leader, r.Statistics)) });
     }
 
     // ---- Operators
 
-    private async Task<IResult> OperatorsAsync(Asked asked, bool ended)
+    private async Task<IResult> OperatorsAsync(PageContext page, bool ended)
     {
-        var response = await AskAsync<ListOperatorsResponse>(asked, new ListOperatorsRequest { WithEnded = ended });
+        var response = await AskAsync<ListOperatorsResponse>(page, new ListOperatorsRequest { WithEnded = ended });
         return Json(response.Operators.Where(o => !ended || o.Status != OperatorStatus.Running).Select(Describe));
     }
 
-    private async Task<IResult> OperatorAsync(Asked asked, ulong regionId)
+    private async Task<IResult> OperatorAsync(PageContext page, ulong regionId)
     {
-        var response = await AskAsync<ListOperatorsResponse>(asked, new ListOperatorsRequest { RegionId = regionId, WithEnded = true });
+        var response = await AskAsync<ListOperatorsResponse>(page, new ListOperatorsRequest { RegionId = regionId, WithEnded = true });
         return regionId != 0 && response.Operators is [var newest, ..]
             ? Json(Describe(newest)) : Json($"region {regionId} has no operator", StatusCodes.Status404NotFound);
     }
@@ -131,18 +131,18 @@ internal sealed partial class PdPages
     };
 
     /// <summary>Splits a region at the keys in the body. No operator begins: the split is done when the page answers.</summary>
-    private async Task<IResult> SplitAsync(Asked asked, JsonElement body)
+    private async Task<IResult> SplitAsync(PageContext page, JsonElement body)
     {
         var id = Number(body, "region_id");
         var keys = Items(body, "keys").Select(key => HexKey(key.ToString())).ToList();
         if (Text(body, "policy") != "usekey" || keys.Count == 0)
             throw Invalid("split-region needs the policy usekey, and keys in hexadecimal: it can't find the middle of a region");
-        var region = (await AskAsync<GetRegionResponse>(asked, new GetRegionByIDRequest { RegionId = id })).Region
+        var region = (await AskAsync<GetRegionResponse>(page, new GetRegionByIDRequest { RegionId = id })).Region
             ?? throw NotFound($"region {id} not found");
         if (keys.Find(key => key == region.StartKey || !KeyRanges.Contains(region, key)) is { } outside)
             throw Invalid($"key {Convert.ToHexString(outside.Span)} is not inside region {id}");
-        var header = new RequestHeader { ClusterId = asked.Members.Header.ClusterId };
-        var response = await _splitter.SplitAsync(new SplitRegionsRequest { Header = header, SplitKeys = { keys } }, asked.Time);
+        var header = new RequestHeader { ClusterId = page.Members.Header.ClusterId };
+        var response = await _splitter.SplitAsync(new SplitRegionsRequest { Header = header, SplitKeys = { keys } }, page.Time);
         return response.FinishedPercentage == 100
             ? Done()
             : throw RpcErrors.Unavailable(response.Header.Error?.Message ?? $"region {id} was not split at all of the keys");
@@ -150,11 +150,11 @@ internal sealed partial class PdPages
 
     // ---- Schedulers
 
-    private async Task<IResult> SchedulersAsync(Asked asked, string? status)
+    private async Task<IResult> SchedulersAsync(PageContext page, string? status)
     {
         if (status is not (null or "paused"))
             throw Invalid("the only status of a scheduler is paused");
-        var response = await AskAsync<ListSchedulersResponse>(asked, new ListSchedulersRequest());
+        var response = await AskAsync<ListSchedulersResponse>(page, new ListSchedulersRequest());
         return Json(response.Schedulers.Where(s => status is null || s.PausedMillis > 0).Select(s => FullName(s.Scheduler)));
     }
 
@@ -169,7 +169,7 @@ internal sealed partial class PdPages
     private static string NameOf(string scheduler) =>
         scheduler.EndsWith(SchedulerSuffix, StringComparison.Ordinal) ? scheduler[..^SchedulerSuffix.Length] : scheduler;
 
-    private async Task<IResult> AddSchedulerAsync(Asked asked, string name, JsonElement body)
+    private async Task<IResult> AddSchedulerAsync(PageContext page, string name, JsonElement body)
     {
         var scheduler = new Scheduler
         {
@@ -179,21 +179,21 @@ internal sealed partial class PdPages
             StartKey = ByteString.CopyFrom(HttpUtility.UrlDecodeToBytes(Text(body, "start_key"))),
             EndKey = ByteString.CopyFrom(HttpUtility.UrlDecodeToBytes(Text(body, "end_key"))),
         };
-        await CheckRegionKeysAsync(asked, [scheduler.StartKey, scheduler.EndKey]);
-        return await ChangeAsync<ChangeSchedulerResponse>(asked, new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add });
+        await CheckRegionKeysAsync(page, [scheduler.StartKey, scheduler.EndKey]);
+        return await ChangeAsync<ChangeSchedulerResponse>(page, new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add });
     }
 
     /// <param name="name">The full name of one scheduler, the name of all of one kind, or "all" to pause or resume every scheduler.</param>
-    private async Task<IResult> ChangeSchedulersAsync(Asked asked, string name, SchedulerChange change, ulong pauseMillis = 0)
+    private async Task<IResult> ChangeSchedulersAsync(PageContext page, string name, SchedulerChange change, ulong pauseMillis = 0)
     {
-        var named = (await AskAsync<ListSchedulersResponse>(asked, new ListSchedulersRequest())).Schedulers.Select(s => s.Scheduler)
+        var named = (await AskAsync<ListSchedulersResponse>(page, new ListSchedulersRequest())).Schedulers.Select(s => s.Scheduler)
             .Where(s => FullName(s) == name || s.Name == NameOf(name) || (name == "all" && change != SchedulerChange.Remove)).ToList();
         if (named.Count == 0)
             throw NotFound($"scheduler {name} not found");
         foreach (var scheduler in named)
         {
             await ChangeAsync<ChangeSchedulerResponse>(
-                asked, new ChangeSchedulerRequest { Scheduler = scheduler, Change = change, PauseMillis = pauseMillis });
+                page, new ChangeSchedulerRequest { Scheduler = scheduler, Change = change, PauseMillis = pauseMillis });
         }
 
         return Done();
@@ -202,11 +202,11 @@ internal sealed partial class PdPages
     // ---- Changes and their bodies
 
     /// <summary>Sends a change to PD, and throws if PD refuses it.</summary>
-    private async Task<IResult> ChangeAsync<T>(Asked asked, IPdRequest request)
+    private async Task<IResult> ChangeAsync<T>(PageContext page, IPdRequest request)
         where T : IPdResponse
     {
-        request.Header = new RequestHeader { ClusterId = asked.Members.Header.ClusterId };
-        return (await actors.AskPdAsync<T>(request, asked.Time)).Header.Error switch
+        request.Header = new RequestHeader { ClusterId = page.Members.Header.ClusterId };
+        return (await actors.AskPdAsync<T>(request, page.Time)).Header.Error switch
         {
             null => Done(),
             { Type: ErrorType.EntryNotFound or ErrorType.RegionNotFound } error => throw NotFound(error.Message),
@@ -215,11 +215,11 @@ internal sealed partial class PdPages
     }
 
     /// <summary>Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not show them.</summary>
-    private async Task CheckRegionKeysAsync(Asked asked, IEnumerable<ByteString> keys)
+    private async Task CheckRegionKeysAsync(PageContext page, IEnumerable<ByteString> keys)
     {
         if (keys.FirstOrDefault(key => !key.IsEmpty && !(Memcomparable.TryDecode(key.Span, out _, out var end) && end == key.Length)) is not { } plain)
             return;
-        var cluster = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), asked.Time);
+        var cluster = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), page.Time);
         if (cluster.ApiVersion == APIVersion.V2 || cluster.KeyKind == KeyKind.Transactional)
             throw Invalid($"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are");
     }

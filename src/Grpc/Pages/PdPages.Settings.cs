@@ -21,36 +21,36 @@ internal sealed partial class PdPages
 
     private void MapSettings(RouteGroupBuilder api)
     {
-        api.MapGet("/config", (CancellationToken c) => AnswerAsync(c, async asked =>
+        api.MapGet("/config", (CancellationToken c) => AnswerAsync(c, async page =>
         {
-            var settings = await SettingsAsync(asked, 0);
+            var settings = await SettingsAsync(page, 0);
             return Json(new { Schedule = Section(settings, isReplication: false), Replication = Section(settings, isReplication: true) });
         }));
         api.MapGet("/config/schedule", (CancellationToken c) =>
-            AnswerAsync(c, async asked => Json(Section(await SettingsAsync(asked, 0), isReplication: false))));
+            AnswerAsync(c, async page => Json(Section(await SettingsAsync(page, 0), isReplication: false))));
         api.MapGet("/config/replicate", (CancellationToken c) =>
-            AnswerAsync(c, async asked => Json(Section(await SettingsAsync(asked, 0), isReplication: true))));
+            AnswerAsync(c, async page => Json(Section(await SettingsAsync(page, 0), isReplication: true))));
         foreach (var path in new[] { "/config", "/config/schedule", "/config/replicate" })
-            api.MapPost(path, (JsonElement body, CancellationToken c) => AnswerAsync(c, asked => SetAsync(asked, 0, Properties(body).Select(FromPd))));
+            api.MapPost(path, (JsonElement body, CancellationToken c) => AnswerAsync(c, page => SetAsync(page, 0, Properties(body).Select(FromPd))));
 
-        api.MapPost("/store/{id}/weight", (ulong id, JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
-            SetStoreAsync(asked, id, [("leader-weight", Amount(body, "leader")), ("region-weight", Amount(body, "region"))])));
-        api.MapPost("/store/{id}/label", (ulong id, bool? force, JsonElement body, CancellationToken c) => AnswerAsync(c, asked => force == true
+        api.MapPost("/store/{id}/weight", (ulong id, JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
+            SetStoreAsync(page, id, [("leader-weight", Amount(body, "leader")), ("region-weight", Amount(body, "region"))])));
+        api.MapPost("/store/{id}/label", (ulong id, bool? force, JsonElement body, CancellationToken c) => AnswerAsync(c, page => force == true
             ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
-            : SetStoreAsync(asked, id, Properties(body).Select(p => ($"label.{p.Name}", TextOf(p))))));
-        api.MapDelete("/store/{id}/label", (ulong id, [FromBody] JsonElement body, CancellationToken c) => AnswerAsync(c, asked =>
+            : SetStoreAsync(page, id, Properties(body).Select(p => ($"label.{p.Name}", TextOf(p))))));
+        api.MapDelete("/store/{id}/label", (ulong id, [FromBody] JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
             body.ValueKind == JsonValueKind.String
-                ? SetStoreAsync(asked, id, [($"label.{body.GetString()}", "")])
+                ? SetStoreAsync(page, id, [($"label.{body.GetString()}", "")])
                 : throw Invalid("the body must be the key of the label, as a JSON string")));
         api.MapPost("/store/{id}/limit", (ulong id, JsonElement body, CancellationToken c) =>
-            AnswerAsync(c, asked => SetStoreAsync(asked, id, [("limit", Rate(body))])));
+            AnswerAsync(c, page => SetStoreAsync(page, id, [("limit", Rate(body))])));
         api.MapGet("/stores/limit", (CancellationToken c) => AnswerAsync(c, LimitsAsync));
-        api.MapPost("/stores/limit", (JsonElement body, CancellationToken c) => AnswerAsync(c, asked => SetLimitsAsync(asked, body)));
+        api.MapPost("/stores/limit", (JsonElement body, CancellationToken c) => AnswerAsync(c, page => SetLimitsAsync(page, body)));
     }
 
     /// <param name="storeId">0: the settings of PD.</param>
-    private async Task<Dictionary<string, string>> SettingsAsync(Asked asked, ulong storeId) =>
-        (await AskAsync<GetSettingsResponse>(asked, new GetSettingsRequest { StoreId = storeId })).Settings.ToDictionary(s => s.Name, s => s.Value);
+    private async Task<Dictionary<string, string>> SettingsAsync(PageContext page, ulong storeId) =>
+        (await AskAsync<GetSettingsResponse>(page, new GetSettingsRequest { StoreId = storeId })).Settings.ToDictionary(s => s.Name, s => s.Value);
 
     private static Dictionary<string, object> Section(Dictionary<string, string> settings, bool isReplication) =>
         settings.Where(s => _replication.Contains(s.Key) == isReplication).Select(s => ToPd(s.Key, s.Value)).ToDictionary();
@@ -62,7 +62,7 @@ internal sealed partial class PdPages
         "store-limit" => ("default-store-limit", Limit(value)),
         "max-merge-region-size" => (name, Mebibytes(value)),
         // Go's durations have no days.
-        "split-merge-interval" or "max-store-down-time" when value is [.. var days, 'd'] => (name, $"{Real(days) * 24}h"),
+        "split-merge-interval" or "max-store-down-time" when value is [.. var days, 'd'] => (name, $"{ParseDouble(days) * 24}h"),
         "location-labels" or "isolation-level" => (name, value),
         _ => (name, double.TryParse(value, CultureInfo.InvariantCulture, out var number) ? number : value),
     };
@@ -80,35 +80,35 @@ internal sealed partial class PdPages
     private static double Mebibytes(string size)
     {
         var (unit, mebibytes) = _sizeUnits.First(u => size.EndsWith(u.Unit, StringComparison.Ordinal));
-        return Math.Ceiling(Real(size[..^unit.Length]) * mebibytes);
+        return Math.Ceiling(ParseDouble(size[..^unit.Length]) * mebibytes);
     }
 
-    private static double Real(string number) => double.Parse(number, CultureInfo.InvariantCulture);
+    private static double ParseDouble(string number) => double.Parse(number, CultureInfo.InvariantCulture);
 
-    private static Dictionary<string, double> Limit(string rate) => new() { [AddPeer] = Real(rate) };
+    private static Dictionary<string, double> Limit(string rate) => new() { [AddPeer] = ParseDouble(rate) };
 
-    private async Task<IResult> LimitsAsync(Asked asked)
+    private async Task<IResult> LimitsAsync(PageContext page)
     {
-        var common = (await SettingsAsync(asked, 0))["store-limit"];
+        var common = (await SettingsAsync(page, 0))["store-limit"];
         var limits = new SortedDictionary<ulong, object>();
-        foreach (var id in (await ListStoresAsync(asked)).Select(s => s.Store.Id))
-            limits[id] = Limit((await SettingsAsync(asked, id))["limit"] is { Length: > 0 } own ? own : common);
+        foreach (var id in (await ListStoresAsync(page)).Select(s => s.Store.Id))
+            limits[id] = Limit((await SettingsAsync(page, id))["limit"] is { Length: > 0 } own ? own : common);
         return Json(limits);
     }
 
     /// <summary>Sets the limit of the stores with the labels in the body; without labels, of all present and future stores.</summary>
-    private async Task<IResult> SetLimitsAsync(Asked asked, JsonElement body)
+    private async Task<IResult> SetLimitsAsync(PageContext page, JsonElement body)
     {
         var rate = Rate(body);
         var labels = body.TryGetProperty("labels", out var given) ? Properties(given) : [];
-        var stores = (await ListStoresAsync(asked)).Select(s => s.Store)
+        var stores = (await ListStoresAsync(page)).Select(s => s.Store)
             .Where(store => labels.All(wanted => store.Labels.Any(l => l.Key == wanted.Name && l.Value == TextOf(wanted)))).ToList();
         if (labels.Count == 0)
-            await SetAsync(asked, 0, [("store-limit", rate)]);
+            await SetAsync(page, 0, [("store-limit", rate)]);
         else if (stores.Count == 0)
             throw NotFound("no store has these labels");
         foreach (var store in stores)
-            await SetAsync(asked, store.Id, [("limit", labels.Count == 0 ? "" : rate)]);
+            await SetAsync(page, store.Id, [("limit", labels.Count == 0 ? "" : rate)]);
         return Done();
     }
 
@@ -116,17 +116,17 @@ internal sealed partial class PdPages
         ? Amount(body, "rate")
         : throw Invalid($"the only type of limit is {AddPeer}");
 
-    private Task<IResult> SetStoreAsync(Asked asked, ulong id, IEnumerable<(string Name, string Value)> settings) =>
-        id == 0 ? throw NotFound("there is no store 0") : SetAsync(asked, id, settings);
+    private Task<IResult> SetStoreAsync(PageContext page, ulong id, IEnumerable<(string Name, string Value)> settings) =>
+        id == 0 ? throw NotFound("there is no store 0") : SetAsync(page, id, settings);
 
     /// <summary>Changes the settings in their order, up to the first that PD refuses.</summary>
     /// <param name="storeId">0: the settings of PD.</param>
-    private async Task<IResult> SetAsync(Asked asked, ulong storeId, IEnumerable<(string Name, string Value)> settings)
+    private async Task<IResult> SetAsync(PageContext page, ulong storeId, IEnumerable<(string Name, string Value)> settings)
     {
         // A malformed body fails here, before anything has changed.
         var requests = settings.Select(s => new ChangeSettingRequest { StoreId = storeId, Name = s.Name, Value = s.Value }).ToList();
         foreach (var request in requests)
-            await ChangeAsync<ChangeSettingResponse>(asked, request);
+            await ChangeAsync<ChangeSettingResponse>(page, request);
         return Done();
     }
 

@@ -39,17 +39,17 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         api.MapGet("/members", (CancellationToken c) => AnswerAsync(c, Members));
         api.MapGet("/health", (CancellationToken c) => AnswerAsync(c, HealthAsync));
         api.MapGet("/stores", (CancellationToken c) => AnswerAsync(c, StoresAsync));
-        api.MapGet("/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, asked => StoreAsync(asked, id)));
+        api.MapGet("/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, page => StoreAsync(page, id)));
         api.MapGet("/min-resolved-ts", (string? scope, CancellationToken c) => ParseScope(scope) is { } ids
-            ? AnswerAsync(c, asked => MinResolvedTsAsync(asked, ids, tellsStores: scope is not null))
+            ? AnswerAsync(c, page => MinResolvedTsAsync(page, ids, tellsStores: scope is not null))
             : Task.FromResult(Json($"scope \"{scope}\" is neither \"cluster\" nor a list of store ids such as 1,2", StatusCodes.Status400BadRequest)));
         api.MapGet("/min-resolved-ts/{id}", (ulong id, CancellationToken c) =>
-            AnswerAsync(c, asked => MinResolvedTsAsync(asked, [id], tellsStores: false)));
+            AnswerAsync(c, page => MinResolvedTsAsync(page, [id], tellsStores: false)));
         api.MapGet("/regions", (CancellationToken c) => AnswerAsync(c, RegionsAsync));
         api.MapGet("/region/id/{id}", (ulong id, CancellationToken c) =>
-            AnswerAsync(c, asked => RegionAsync(asked, new GetRegionByIDRequest { RegionId = id })));
+            AnswerAsync(c, page => RegionAsync(page, new GetRegionByIDRequest { RegionId = id })));
         api.MapGet("/region/key/{*key}", (string? key, string? format, CancellationToken c) => ParseKey(key ?? "", format) is { } regionKey
-            ? AnswerAsync(c, asked => RegionAsync(asked, new GetRegionRequest { RegionKey = regionKey }))
+            ? AnswerAsync(c, page => RegionAsync(page, new GetRegionRequest { RegionKey = regionKey }))
             : Task.FromResult(Json($"\"{key}\" is not hexadecimal", StatusCodes.Status400BadRequest)));
         MapScheduling(api);
         MapSettings(api);
@@ -66,14 +66,14 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
     }
 
     /// <param name="Members">PD's members; the header has the cluster's id.</param>
-    private sealed record Asked(GetMembersResponse Members, CallTime Time);
+    private sealed record PageContext(GetMembersResponse Members, CallTime Time);
 
-    private async Task<IResult> AnswerAsync(CancellationToken cancellation, Func<Asked, Task<IResult>> answer)
+    private async Task<IResult> AnswerAsync(CancellationToken cancellation, Func<PageContext, Task<IResult>> answer)
     {
         try
         {
             var time = new CallTime(_timeout, cancellation);
-            return await answer(new Asked(await members.AskAsync(time), time));
+            return await answer(new PageContext(await members.AskAsync(time), time));
         }
         catch (RpcException e)
         {
@@ -92,11 +92,11 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
     /// <summary>Returns the exception that <see cref="AnswerAsync"/> turns into status 404.</summary>
     private static RpcException NotFound(string why) => RpcErrors.Of(StatusCode.NotFound, why);
 
-    private async Task<T> AskAsync<T>(Asked asked, IPdRequest request)
+    private async Task<T> AskAsync<T>(PageContext page, IPdRequest request)
         where T : IPdResponse
     {
-        request.Header = new RequestHeader { ClusterId = asked.Members.Header.ClusterId };
-        var response = await actors.AskPdAsync<T>(request, asked.Time);
+        request.Header = new RequestHeader { ClusterId = page.Members.Header.ClusterId };
+        var response = await actors.AskPdAsync<T>(request, page.Time);
         return response.Header.Error is { } error ? throw RpcErrors.Unavailable(error.Message) : response;
     }
 
@@ -105,12 +105,12 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
 
     // ---- Members
 
-    private static Task<IResult> Members(Asked asked) => Task.FromResult(Json(new
+    private static Task<IResult> Members(PageContext page) => Task.FromResult(Json(new
     {
-        Header = new { asked.Members.Header.ClusterId },
-        Members = asked.Members.Members.Select(Describe),
-        Leader = Describe(asked.Members.Leader),
-        EtcdLeader = Describe(asked.Members.Leader),
+        Header = new { page.Members.Header.ClusterId },
+        Members = page.Members.Members.Select(Describe),
+        Leader = Describe(page.Members.Leader),
+        EtcdLeader = Describe(page.Members.Leader),
     }));
 
     private static object Describe(Member member) =>
@@ -126,33 +126,33 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
     /// <summary>
     /// Reports as healthy PD's own node, and the members that answer the leader of the meta group. A member that the group refuses doesn't answer.
     /// </summary>
-    private async Task<IResult> HealthAsync(Asked asked)
+    private async Task<IResult> HealthAsync(PageContext page)
     {
         var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
-        var group = await NodeActors.AskAsync<MetaMembersResponse>(actors.Local("members"), list, asked.Time);
-        var healthy = group.Members.Where(m => m.Answers).Select(m => m.Id).Append(asked.Members.Leader.MemberId).ToHashSet();
-        return Json(asked.Members.Members.Select(
+        var group = await NodeActors.AskAsync<MetaMembersResponse>(actors.Local("members"), list, page.Time);
+        var healthy = group.Members.Where(m => m.Answers).Select(m => m.Id).Append(page.Members.Leader.MemberId).ToHashSet();
+        return Json(page.Members.Members.Select(
             m => new { m.Name, m.MemberId, ClientUrls = m.ClientUrls.ToList(), Health = healthy.Contains(m.MemberId) }));
     }
 
     // ---- Stores
 
     /// <summary>Returns the stores without those that were removed.</summary>
-    private async Task<List<StoreStatus>> ListStoresAsync(Asked asked) =>
-        [.. (await AskAsync<GetStoreStatusResponse>(asked, new GetStoreStatusRequest())).Stores.Where(s => s.Condition != StoreCondition.Tombstone)];
+    private async Task<List<StoreStatus>> ListStoresAsync(PageContext page) =>
+        [.. (await AskAsync<GetStoreStatusResponse>(page, new GetStoreStatusRequest())).Stores.Where(s => s.Condition != StoreCondition.Tombstone)];
 
-    private async Task<StoreStatus> FindStoreAsync(Asked asked, ulong id) =>
-        id != 0 && (await AskAsync<GetStoreStatusResponse>(asked, new GetStoreStatusRequest { StoreId = id })).Stores is [var store]
+    private async Task<StoreStatus> FindStoreAsync(PageContext page, ulong id) =>
+        id != 0 && (await AskAsync<GetStoreStatusResponse>(page, new GetStoreStatusRequest { StoreId = id })).Stores is [var store]
             ? store
             : throw NotFound($"store {id} not found");
 
-    private async Task<IResult> StoresAsync(Asked asked)
+    private async Task<IResult> StoresAsync(PageContext page)
     {
-        var stores = await Task.WhenAll((await ListStoresAsync(asked)).Select(store => DescribeAsync(asked, store)));
+        var stores = await Task.WhenAll((await ListStoresAsync(page)).Select(store => DescribeAsync(page, store)));
         return Json(new { Count = stores.Length, Stores = stores });
     }
 
-    private async Task<IResult> StoreAsync(Asked asked, ulong id) => Json(await DescribeAsync(asked, await FindStoreAsync(asked, id)));
+    private async Task<IResult> StoreAsync(PageContext page, ulong id) => Json(await DescribeAsync(page, await FindStoreAsync(page, id)));
 
     /// <returns>The ids of the stores in the scope; empty for all stores. Null if the scope is malformed.</returns>
     private static IReadOnlyCollection<ulong>? ParseScope(string? scope)
@@ -173,11 +173,11 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
     /// ask that store themselves.
     /// </summary>
     /// <param name="ids">The ids of the stores; empty for all stores.</param>
-    private async Task<IResult> MinResolvedTsAsync(Asked asked, IReadOnlyCollection<ulong> ids, bool tellsStores)
+    private async Task<IResult> MinResolvedTsAsync(PageContext page, IReadOnlyCollection<ulong> ids, bool tellsStores)
     {
-        var all = await AskAsync<GetAllStoresResponse>(asked, new GetAllStoresRequest { ExcludeTombstoneStores = true });
+        var all = await AskAsync<GetAllStoresResponse>(page, new GetAllStoresRequest { ExcludeTombstoneStores = true });
         var stores = all.Stores.Where(s => ids.Count == 0 || ids.Contains(s.Id)).ToList();
-        var found = await Task.WhenAll(stores.Select(s => SafeTsAsync(asked, s)));
+        var found = await Task.WhenAll(stores.Select(s => SafeTsAsync(page, s)));
         var known = found.Where(ts => ts > 0).ToList();
         return Json(new
         {
@@ -187,12 +187,12 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         });
     }
 
-    private async Task<ulong> SafeTsAsync(Asked asked, Store store)
+    private async Task<ulong> SafeTsAsync(PageContext page, Store store)
     {
         try
         {
             var response = await NodeActors.AskAsync<StoreSafeTSResponse>(
-                actors.At(store.Address, "kv"), new StoreSafeTSRequest(), asked.Time.AtMost(_storeTimeout));
+                actors.At(store.Address, "kv"), new StoreSafeTSRequest(), page.Time.AtMost(_storeTimeout));
             return response.SafeTs;
         }
         catch (RpcException)
@@ -201,9 +201,9 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         }
     }
 
-    private async Task<object> DescribeAsync(Asked asked, StoreStatus status)
+    private async Task<object> DescribeAsync(PageContext page, StoreStatus status)
     {
-        var settings = await SettingsAsync(asked, status.Store.Id);
+        var settings = await SettingsAsync(page, status.Store.Id);
         var store = status.Store.ForClients();
         return new
         {
@@ -221,9 +221,9 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
             Status = new
             {
                 LeaderCount = status.Leaders,
-                LeaderWeight = Real(settings["leader-weight"]),
+                LeaderWeight = ParseDouble(settings["leader-weight"]),
                 RegionCount = status.Regions,
-                RegionWeight = Real(settings["region-weight"]),
+                RegionWeight = ParseDouble(settings["region-weight"]),
                 LastHeartbeatTs = TimeProvider.System.GetUtcNow() - TimeSpan.FromMilliseconds(status.SilentMillis),
             },
         };
@@ -231,16 +231,16 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
 
     // ---- Regions
 
-    private async Task<IResult> RegionsAsync(Asked asked)
+    private async Task<IResult> RegionsAsync(PageContext page)
     {
-        var response = await AskAsync<ScanRegionsResponse>(asked, new ScanRegionsRequest());
+        var response = await AskAsync<ScanRegionsResponse>(page, new ScanRegionsRequest());
         return Json(new { response.Regions.Count, Regions = response.Regions.Select(r => Describe(r.Region_, r.Leader)) });
     }
 
     /// <summary>Returns a region, or null if there is none, as PD does.</summary>
-    private async Task<IResult> RegionAsync(Asked asked, IPdRequest request)
+    private async Task<IResult> RegionAsync(PageContext page, IPdRequest request)
     {
-        var response = await AskAsync<GetRegionResponse>(asked, request);
+        var response = await AskAsync<GetRegionResponse>(page, request);
         return Json(response.Region is { } region ? Describe(region, response.Leader) : null);
     }
 

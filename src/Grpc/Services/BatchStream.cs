@@ -18,7 +18,7 @@ internal sealed class BatchStream
     private readonly Channel<(BatchCommandsResponse Batch, int Bytes)> _answers =
         Channel.CreateUnbounded<(BatchCommandsResponse, int)>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
     private readonly SemaphoreSlim _room = new(0);
-    private readonly UntakenAnswers _untaken = new();
+    private readonly ResponseBacklog _backlog = new();
     private readonly IActorRef _kv;
     private readonly IActorRef _actor;
     private int _open;
@@ -49,7 +49,7 @@ internal sealed class BatchStream
         await foreach (var (batch, bytes) in _answers.Reader.ReadAllAsync(cancellation))
         {
             await send(batch);
-            _untaken.Remove(bytes);
+            _backlog.Remove(bytes);
             Interlocked.Add(ref _open, -batch.RequestIds.Count);
             if (HasRoom && _room.CurrentCount == 0)
                 _room.Release();
@@ -57,7 +57,7 @@ internal sealed class BatchStream
     }
 
     /// <summary>Whether one more batch may be submitted.</summary>
-    internal bool HasRoom => Volatile.Read(ref _open) < MaxOpen && !_untaken.AreMany;
+    internal bool HasRoom => Volatile.Read(ref _open) < MaxOpen && !_backlog.IsLarge;
 
     /// <summary>Whether all submitted requests are answered, even if the client has not taken the answers.</summary>
     internal bool IsAnswered => Volatile.Read(ref _unanswered) == 0;
@@ -80,7 +80,7 @@ internal sealed class BatchStream
             switch (message)
             {
                 case BatchCommandsResponse batch:
-                    stream._answers.Writer.TryWrite((batch, stream._untaken.Add(batch)));
+                    stream._answers.Writer.TryWrite((batch, stream._backlog.Add(batch)));
                     Interlocked.Add(ref stream._unanswered, -batch.RequestIds.Count);
                     break;
                 case Ended:

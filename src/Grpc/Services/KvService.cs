@@ -145,7 +145,7 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
             await Duplex.RunAsync(
                 context.CancellationToken,
                 cancellation => SubmitAllAsync(requestStream, stream, context, cancellation),
-                cancellation => stream.TakeAllAsync(Answering(responseStream), cancellation)).ConfigureAwait(false);
+                cancellation => stream.TakeAllAsync(CreateBatchWriter(responseStream), cancellation)).ConfigureAwait(false);
         }
         finally
         {
@@ -186,7 +186,7 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
         stream.End();
     }
 
-    private Func<BatchCommandsResponse, Task> Answering(IServerStreamWriter<BatchCommandsResponse> responses)
+    private Func<BatchCommandsResponse, Task> CreateBatchWriter(IServerStreamWriter<BatchCommandsResponse> responses)
     {
         var nextHealth = long.MinValue;
         return batch =>
@@ -222,11 +222,11 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
     {
         if (response is not IRegionResponse answer)
             return;
-        redirections.Notice(answer);
-        RefuseIfCut(answer);
+        redirections.Record(answer);
+        RefuseIfTruncated(answer);
     }
 
-    private static void RefuseIfCut(IRegionResponse response)
+    private static void RefuseIfTruncated(IRegionResponse response)
     {
         switch (response)
         {

@@ -122,7 +122,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     public override async Task<ScanRegionsResponse> ScanRegions(ScanRegionsRequest request, ServerCallContext context)
     {
         var response = await actors.AskPdAsync<ScanRegionsResponse>(request, context).ConfigureAwait(false);
-        NameLeaders(response.Regions);
+        FillMissingLeaders(response.Regions);
         response.Leaders.Clear();
         response.Leaders.AddRange(response.Regions.Select(r => r.Leader));
         return response;
@@ -131,7 +131,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     public override async Task<BatchScanRegionsResponse> BatchScanRegions(BatchScanRegionsRequest request, ServerCallContext context)
     {
         var response = await actors.AskPdAsync<BatchScanRegionsResponse>(request, context).ConfigureAwait(false);
-        NameLeaders(response.Regions);
+        FillMissingLeaders(response.Regions);
         return response;
     }
 
@@ -149,7 +149,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         return response;
     }
 
-    private static void NameLeaders(IEnumerable<Region> regions)
+    private static void FillMissingLeaders(IEnumerable<Region> regions)
     {
         foreach (var region in regions)
             region.Leader ??= FirstVoter(region.Region_);

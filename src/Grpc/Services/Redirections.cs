@@ -9,14 +9,14 @@ namespace TiKvActors.Grpc.Services;
 internal sealed class Redirections(TimeProvider time)
 {
     /// <summary>A client that has requests to send asks again within this time.</summary>
-    private static readonly TimeSpan _quiet = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan _quietPeriod = TimeSpan.FromMilliseconds(500);
 
     /// <summary>The longest wait. It delays leaving the cluster, whose phase <c>cluster-exiting-done</c> gives up after 5 s.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan _maxWait = TimeSpan.FromSeconds(2);
 
     private long _last = time.GetTimestamp() - time.TimestampFrequency;
 
-    public void Notice(IRegionResponse response)
+    public void Record(IRegionResponse response)
     {
         if (response.RegionError?.NotLeader is not null)
             Volatile.Write(ref _last, time.GetTimestamp());
@@ -26,8 +26,8 @@ internal sealed class Redirections(TimeProvider time)
     public async Task EndAsync()
     {
         var start = time.GetTimestamp();
-        while (time.GetElapsedTime(start) < _patience
-            && _quiet - time.GetElapsedTime(Volatile.Read(ref _last)) is var left && left > TimeSpan.Zero)
+        while (time.GetElapsedTime(start) < _maxWait
+            && _quietPeriod - time.GetElapsedTime(Volatile.Read(ref _last)) is var left && left > TimeSpan.Zero)
             await Task.Delay(left, time).ConfigureAwait(false);
     }
 }

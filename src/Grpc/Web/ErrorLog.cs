@@ -23,7 +23,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     public void Log<TState>(
         LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
     {
-        if (IsEnabled(logLevel) && exception is not (IOException or OperationCanceledException) && !IsOfEndedCall(eventId, exception))
+        if (IsEnabled(logLevel) && exception is not (IOException or OperationCanceledException) && !IsFromEndedCall(eventId, exception))
             report(formatter(state, exception), exception);
     }
 
@@ -32,7 +32,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     }
 
     /// <summary>The call was reset, or its deadline passed, while its answer was being written.</summary>
-    private static bool IsOfEndedCall(EventId eventId, Exception? exception) => exception is InvalidOperationException
+    private static bool IsFromEndedCall(EventId eventId, Exception? exception) => exception is InvalidOperationException
         && (eventId.Name == DeadlineEvent || exception.Source == "System.IO.Pipelines"
             || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal)));
 }

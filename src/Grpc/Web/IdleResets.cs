@@ -32,12 +32,12 @@ internal sealed class IdleResets(PipeReader inner) : PipeReader
     {
         while (true)
         {
-            if (TryShow(await inner.ReadAsync(cancellationToken), out var result))
+            if (TryExpose(await inner.ReadAsync(cancellationToken), out var result))
                 return result;
         }
     }
 
-    public override bool TryRead(out ReadResult result) => inner.TryRead(out result) && TryShow(result, out result);
+    public override bool TryRead(out ReadResult result) => inner.TryRead(out result) && TryExpose(result, out result);
 
     public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
 
@@ -52,24 +52,24 @@ internal sealed class IdleResets(PipeReader inner) : PipeReader
     public override void Complete(Exception? exception = null) => inner.Complete(exception);
 
     /// <summary>Returns what has been read, but holds back a frame's header until it is complete.</summary>
-    private bool TryShow(ReadResult all, out ReadResult shown)
+    private bool TryExpose(ReadResult all, out ReadResult exposed)
     {
         _buffer = all.Buffer;
         while (_buffer.Length - (_nextFrame - _consumed) >= HeaderBytes)
-            LookAt(_buffer.Slice(_nextFrame - _consumed, HeaderBytes));
+            InspectFrame(_buffer.Slice(_nextFrame - _consumed, HeaderBytes));
         var known = Math.Min(_nextFrame - _consumed, _buffer.Length);
         if (known == 0 && !all.IsCompleted && !all.IsCanceled)
         {
-            shown = default;
+            exposed = default;
             inner.AdvanceTo(_buffer.Start, _buffer.End);
             return false;
         }
 
-        shown = new ReadResult(all.IsCompleted ? _buffer : _buffer.Slice(0, known), all.IsCanceled, all.IsCompleted);
+        exposed = new ReadResult(all.IsCompleted ? _buffer : _buffer.Slice(0, known), all.IsCanceled, all.IsCompleted);
         return true;
     }
 
-    private void LookAt(ReadOnlySequence<byte> frame)
+    private void InspectFrame(ReadOnlySequence<byte> frame)
     {
         Span<byte> header = stackalloc byte[HeaderBytes];
         frame.CopyTo(header);

@@ -10,7 +10,7 @@ namespace TiKvActors.Grpc.Web;
 /// <summary>Reads the certificates for TLS handshakes from files that may be replaced while the server runs. Thread-safe.</summary>
 internal sealed class TlsFiles
 {
-    private const string ForClients = "1.3.6.1.5.5.7.3.2";
+    private const string ClientAuthOid = "1.3.6.1.5.5.7.3.2";
     private static readonly TimeSpan _readInterval = TimeSpan.FromSeconds(1);
 
     private readonly TlsSettings _settings;
@@ -42,7 +42,7 @@ internal sealed class TlsFiles
         {
             return load(Read(settings));
         }
-        catch (Exception e) when (IsOfFiles(e))
+        catch (Exception e) when (IsFileError(e))
         {
             throw new IOException(Describe(settings, e), e);
         }
@@ -51,7 +51,7 @@ internal sealed class TlsFiles
     /// <summary>Returns the options of one handshake. They reflect changes of the files after a second at most.</summary>
     public SslServerAuthenticationOptions ForHandshake()
     {
-        var loaded = Refreshed();
+        var loaded = ReloadIfChanged();
         return new SslServerAuthenticationOptions
         {
             ServerCertificateContext = loaded.Certificate,
@@ -63,7 +63,7 @@ internal sealed class TlsFiles
         };
     }
 
-    private Loaded Refreshed()
+    private Loaded ReloadIfChanged()
     {
         lock (_lock)
         {
@@ -80,7 +80,7 @@ internal sealed class TlsFiles
                     _loaded = Load(contents);
                 }
             }
-            catch (Exception e) when (IsOfFiles(e))
+            catch (Exception e) when (IsFileError(e))
             {
                 _report($"{Describe(_settings, e)}; the former certificates stay in use", e);
             }
@@ -117,11 +117,11 @@ internal sealed class TlsFiles
             DisableCertificateDownloads = true,
         };
         policy.CustomTrustStore.ImportFromPem(pem);
-        policy.ApplicationPolicy.Add(new Oid(ForClients));
+        policy.ApplicationPolicy.Add(new Oid(ClientAuthOid));
         return policy.CustomTrustStore.Count > 0 ? policy : throw new CryptographicException("the authority file contains no certificate");
     }
 
-    private static bool IsOfFiles(Exception e) =>
+    private static bool IsFileError(Exception e) =>
         e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException;
 
     private static string Describe(TlsSettings settings, Exception e) =>

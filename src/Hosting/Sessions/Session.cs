@@ -32,24 +32,24 @@ internal sealed class Session : UntypedActor, IWithTimers
         public static readonly NodeLeaves Instance = new();
     }
 
-    private sealed class Silence
+    private sealed class IdleTimeout
     {
-        public static readonly Silence Instance = new();
+        public static readonly IdleTimeout Instance = new();
     }
 
-    private sealed record Asked(ITxnSessionRequest Request, IActorRef Caller);
+    private sealed record PendingRequest(ITxnSessionRequest Request, IActorRef Caller);
 
     /// <param name="Transaction">The new transaction, after a successful Begin.</param>
-    private sealed record Answered(Asked Asked, ITxnSessionResponse Response, SessionTransaction? Transaction = null);
+    private sealed record RequestCompleted(PendingRequest Pending, ITxnSessionResponse Response, SessionTransaction? Transaction = null);
 
-    private const uint MaxPassedOn = 8;
+    private const uint MaxForwards = 8;
 
     private readonly SessionHost _host;
     private readonly string _name;
-    private readonly Queue<Asked> _waiting = new();
+    private readonly Queue<PendingRequest> _waiting = new();
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private SessionTransaction? _transaction;
-    private TimeSpan _patience;
+    private TimeSpan _idleTimeout;
     private long _bytes;
 
     /// <summary>The request that is being carried out; its response arrives as a message. Null if there is none.</summary>
@@ -76,12 +76,12 @@ internal sealed class Session : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case TxnBeginRequest begin when _host.IsLeaving && begin.PassedOn < MaxPassedOn:
-                PassOn(begin);
+            case TxnBeginRequest begin when _host.IsLeaving && begin.PassedOn < MaxForwards:
+                ForwardToAnotherShard(begin);
                 End(failure: null);
                 break;
             case TxnBeginRequest begin:
-                Begin(new Asked(begin, Sender), begin);
+                Begin(new PendingRequest(begin, Sender), begin);
                 break;
             case ITxnSessionRequest request:
                 // An unknown session has nothing to roll back, so a rollback succeeds.
@@ -97,27 +97,27 @@ internal sealed class Session : UntypedActor, IWithTimers
         }
     }
 
-    private void Begin(Asked asked, TxnBeginRequest begin)
+    private void Begin(PendingRequest pending, TxnBeginRequest begin)
     {
         if (_host.IsLeaving || !_host.TryEnter(Self))
         {
             var refusal = SessionErrors.Of(Kind.ServerIsBusy, "this node accepts no new transactions at the moment: try again later");
-            asked.Caller.Tell(Fill(new TxnBeginResponse(), refusal));
+            pending.Caller.Tell(Fill(new TxnBeginResponse(), refusal));
             End(failure: null);
             return;
         }
 
         Become(Open);
-        var isWatched = IsOfMember(asked.Caller);
+        var isWatched = IsOnClusterMember(pending.Caller);
         if (isWatched)
-            Context.Watch(asked.Caller);
-        _patience = isWatched ? _host.Settings.IdleTimeout : _host.Settings.OwnerLease;
-        Listen();
+            Context.Watch(pending.Caller);
+        _idleTimeout = isWatched ? _host.Settings.IdleTimeout : _host.Settings.OwnerLease;
+        RestartIdleTimer();
         _current = begin;
         _host.BeginAsync(begin).PipeTo(
             Self,
-            success: transaction => new Answered(asked, transaction.Fill(new TxnBeginResponse()), transaction),
-            failure: e => new Answered(asked, new TxnBeginResponse { Session = begin.Session, Error = SessionErrors.Of(e) }));
+            success: transaction => new RequestCompleted(pending, transaction.Fill(new TxnBeginResponse()), transaction),
+            failure: e => new RequestCompleted(pending, new TxnBeginResponse { Session = begin.Session, Error = SessionErrors.Of(e) }));
     }
 
     private void Open(object message)
@@ -125,24 +125,24 @@ internal sealed class Session : UntypedActor, IWithTimers
         switch (message)
         {
             case TxnKeepAliveRequest request:
-                Listen();
+                RestartIdleTimer();
                 Sender.Tell(Fill(request.NewResponse()));
                 break;
             case ITxnSessionRequest request:
-                Listen();
-                Take(new Asked(request, Sender));
+                RestartIdleTimer();
+                Enqueue(new PendingRequest(request, Sender));
                 break;
-            case Answered answered:
+            case RequestCompleted completed:
                 _current = null;
-                _transaction ??= answered.Transaction;
-                Listen();
-                Answer(answered.Asked, answered.Response);
+                _transaction ??= completed.Transaction;
+                RestartIdleTimer();
+                Answer(completed.Pending, completed.Response);
                 break;
-            case Silence when _current is not null:
-                Listen();
+            case IdleTimeout when _current is not null:
+                RestartIdleTimer();
                 break;
-            case Silence:
-                RollBack($"it has received no request for {_patience.TotalSeconds:0.###} s");
+            case IdleTimeout:
+                RollBack($"it has received no request for {_idleTimeout.TotalSeconds:0.###} s");
                 break;
             case Terminated:
                 RollBack("the actor that began it has stopped");
@@ -160,17 +160,17 @@ internal sealed class Session : UntypedActor, IWithTimers
         }
     }
 
-    private void Take(Asked asked)
+    private void Enqueue(PendingRequest pending)
     {
-        if (Refusal(asked.Request) is { } refusal)
+        if (Refusal(pending.Request) is { } refusal)
         {
-            Answer(asked, Fill(asked.Request.NewResponse(), refusal));
+            Answer(pending, Fill(pending.Request.NewResponse(), refusal));
             return;
         }
 
-        _waiting.Enqueue(asked);
+        _waiting.Enqueue(pending);
         if (_current is null)
-            Next();
+            StartNextRequest();
     }
 
     /// <summary>Returns the error for a request that can't be accepted; null if it can. Reserves the memory for a write.</summary>
@@ -185,20 +185,22 @@ internal sealed class Session : UntypedActor, IWithTimers
         if (_bytes + bytes > _host.Settings.MaxSessionBytes)
             return SessionErrors.Of(
                 Kind.TooLarge, $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: use several transactions");
-        if (!_host.TryHold(bytes))
+        if (!_host.TryReserve(bytes))
             return SessionErrors.Of(
                 Kind.ServerIsBusy, "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): begin again later");
         _bytes += bytes;
         return null;
     }
 
-    private void Next()
+    private void StartNextRequest()
     {
-        if (!_waiting.TryDequeue(out var asked))
+        if (!_waiting.TryDequeue(out var pending))
             return;
-        _current = asked.Request;
-        _transaction!.CarryOutAsync(asked.Request).PipeTo(
-            Self, success: response => new Answered(asked, response), failure: e => new Answered(asked, Unexpected(asked.Request, e)));
+        _current = pending.Request;
+        _transaction!.ExecuteAsync(pending.Request).PipeTo(
+            Self,
+            success: response => new RequestCompleted(pending, response),
+            failure: e => new RequestCompleted(pending, Unexpected(pending.Request, e)));
     }
 
     /// <summary>Creates the response to a request that failed unexpectedly. Thread-safe.</summary>
@@ -208,17 +210,17 @@ internal sealed class Session : UntypedActor, IWithTimers
         return Fill(request.NewResponse(), SessionErrors.Unexpected(request, failure));
     }
 
-    private void Answer(Asked asked, ITxnSessionResponse response)
+    private void Answer(PendingRequest pending, ITxnSessionResponse response)
     {
-        asked.Caller.Tell(response);
+        pending.Caller.Tell(response);
         // End the session: its transaction is aborted, or lacks the write that failed.
         if (response.Error is { } error
-            && (error.Kind == Kind.Aborted || asked.Request is TxnBeginRequest or TxnPutRequest or TxnDeleteRequest or TxnCommitRequest))
+            && (error.Kind == Kind.Aborted || pending.Request is TxnBeginRequest or TxnPutRequest or TxnDeleteRequest or TxnCommitRequest))
             End(error);
         else if (_transaction is { IsOpen: false })
             End(failure: null);
         else if (_current is null)
-            Next();
+            StartNextRequest();
     }
 
     private void RollBack(string why) => End(SessionErrors.Of(Kind.Aborted, $"session {_name} was rolled back, because {why}: begin a new transaction"));
@@ -233,14 +235,14 @@ internal sealed class Session : UntypedActor, IWithTimers
         Become(Ended);
         _failure = _current is TxnCommitRequest ? null : failure;
         _transaction?.End();
-        while (_waiting.TryDequeue(out var asked))
-            Refuse(asked.Request, asked.Caller);
+        while (_waiting.TryDequeue(out var pending))
+            Refuse(pending.Request, pending.Caller);
         if (_current is null)
             _host.Leave(Self, _bytes);
         if (_failure is null)
             Context.Parent.Tell(new Passivate(Stop.Instance));
         else
-            Timers.StartSingleTimer(Silence.Instance, Silence.Instance, _host.Settings.OwnerLease);
+            Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, _host.Settings.OwnerLease);
     }
 
     private void Ended(object message)
@@ -250,16 +252,16 @@ internal sealed class Session : UntypedActor, IWithTimers
             case ITxnSessionRequest request:
                 Refuse(request, Sender);
                 break;
-            case Answered answered:
+            case RequestCompleted completed:
                 _current = null;
                 // The transaction began only after the session had ended, so it has written nothing.
-                answered.Transaction?.End();
-                answered.Asked.Caller.Tell(answered.Transaction is null ? answered.Response : Fill(answered.Response, _failure));
+                completed.Transaction?.End();
+                completed.Pending.Caller.Tell(completed.Transaction is null ? completed.Response : Fill(completed.Response, _failure));
                 _host.Leave(Self, _bytes);
                 if (_hasToStop)
                     Context.Stop(Self);
                 break;
-            case Silence:
+            case IdleTimeout:
                 Context.Parent.Tell(new Passivate(Stop.Instance));
                 break;
             case Stop when _current is not null:
@@ -280,11 +282,11 @@ internal sealed class Session : UntypedActor, IWithTimers
         caller.Tell(Fill(request.NewResponse(), request is TxnRollbackRequest ? null : _failure ?? SessionErrors.Unknown(request)));
 
     /// <summary>Passes the request on to another shard, which is probably on another node.</summary>
-    private void PassOn(TxnBeginRequest begin)
+    private void ForwardToAnotherShard(TxnBeginRequest begin)
     {
         var passedOn = begin.Clone();
         passedOn.PassedOn++;
-        passedOn.Session = SessionIds.AnywhereFor(begin.Id, passedOn.PassedOn);
+        passedOn.Session = SessionIds.OnAnyNode(begin.Id, passedOn.PassedOn);
         ClusterSharding.Get(Context.System).ShardRegion(TikvSessions.TypeName).Tell(passedOn, Sender);
     }
 
@@ -296,13 +298,13 @@ internal sealed class Session : UntypedActor, IWithTimers
         return _transaction?.Fill(response) ?? response;
     }
 
-    private void Listen() => Timers.StartSingleTimer(Silence.Instance, Silence.Instance, _patience);
+    private void RestartIdleTimer() => Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, _idleTimeout);
 
     /// <summary>
     /// Returns whether the session can watch the caller: it must be an actor on a member of the cluster. The temporary actors of Ask don't
     /// count, because they end after each response.
     /// </summary>
-    private static bool IsOfMember(IActorRef caller)
+    private static bool IsOnClusterMember(IActorRef caller)
     {
         var path = caller.Path;
         return !caller.Equals(Context.System.DeadLetters) && path.Elements is not ["temp", ..]

@@ -68,7 +68,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     }
 
     /// <returns>False if the sessions of this node would exceed their memory limit.</returns>
-    public bool TryHold(long bytes)
+    public bool TryReserve(long bytes)
     {
         lock (_gate)
         {

@@ -31,7 +31,7 @@ internal static class SessionIds
         _ranges.EntityId(KeyMode.Txn, KeyspaceId.Default, regionStart, id);
 
     /// <param name="attempt">Each attempt leads to a different shard.</param>
-    public static string AnywhereFor(string id, uint attempt = 0)
+    public static string OnAnyNode(string id, uint attempt = 0)
     {
         var shard = (SHA256.HashData(Encoding.UTF8.GetBytes(id))[0] + attempt) % AnywhereShards;
         return string.Create(CultureInfo.InvariantCulture, $"{Anywhere}{shard:d2}-{id}");

@@ -66,7 +66,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             Refuse(begin, $"the id of the session has {begin.Id.Length} characters, the limit is {SessionIds.MaxIdLength}");
         else if (begin.PlacementKey.IsEmpty || host.IsLeaving)
         {
-            begin.Session = SessionIds.AnywhereFor(begin.Id);
+            begin.Session = SessionIds.OnAnyNode(begin.Id);
             region.Forward(begin);
         }
         else if (_questions >= host.Settings.MaxQuestions)

@@ -47,14 +47,14 @@ internal sealed class SessionTransaction(Transaction transaction, string name, l
     }
 
     /// <returns>The response; it contains an error if the request failed.</returns>
-    public async Task<ITxnSessionResponse> CarryOutAsync(ITxnSessionRequest request)
+    public async Task<ITxnSessionResponse> ExecuteAsync(ITxnSessionRequest request)
     {
         lock (_gate)
             _isBusy = true;
         var response = request.NewResponse();
         try
         {
-            await CarryOutAsync(request, response).ConfigureAwait(false);
+            await ExecuteAsync(request, response).ConfigureAwait(false);
             // Other requests can't be split into smaller ones, and a commit that has succeeded must be reported as such.
             if (request is TxnGetRequest or TxnScanRequest or TxnLockRequest && response.CalculateSize() is var size && size > maxResponseBytes)
             {
@@ -97,7 +97,7 @@ internal sealed class SessionTransaction(Transaction transaction, string name, l
         return response;
     }
 
-    private async Task CarryOutAsync(ITxnSessionRequest request, ITxnSessionResponse response)
+    private async Task ExecuteAsync(ITxnSessionRequest request, ITxnSessionResponse response)
     {
         switch (request, response)
         {

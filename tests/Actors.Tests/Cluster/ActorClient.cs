@@ -55,7 +55,7 @@ internal sealed class ActorClient : ITransport
     {
         if (!_nodes.TryGetValue(address, out var system))
             throw new NodeUnreachableException(address, "connection refused");
-        delivery.TryLeave();
+        delivery.TryMarkSent();
         // The gateway is an actor of the same process, so its responses may have any size.
         ICanTell target = actorName == "kv" && Tikv.Get(system).Gateway is { } gateway ? gateway : system.ActorSelection($"/user/tikv/{actorName}");
         var answer = target.Ask<T>(request, Timeout.InfiniteTimeSpan, attempt.Token);

@@ -14,7 +14,7 @@ public class PageSizeTests
         for (var i = 0; i < 4; i++)
         {
             pages.Add(size.Next(long.MaxValue));
-            size.Took((int)pages[^1], pages[^1] * 100);
+            size.RecordPage((int)pages[^1], pages[^1] * 100);
         }
 
         Assert.Equal([256, 2048, 4096, 4096], pages);
@@ -25,9 +25,9 @@ public class PageSizeTests
     public void Page_shrinks_with_larger_pairs()
     {
         var size = new PageSize(4096, PageBytes);
-        size.Took(256, 256 * 100_000);
+        size.RecordPage(256, 256 * 100_000);
         Assert.Equal(10u, size.Next(long.MaxValue));
-        size.Took(10, 10 * 5_000_000);
+        size.RecordPage(10, 10 * 5_000_000);
         Assert.Equal(1u, size.Next(long.MaxValue));
     }
 
@@ -35,11 +35,11 @@ public class PageSizeTests
     public void Refused_page_is_followed_by_a_single_pair_and_grows_again()
     {
         var size = new PageSize(4096, PageBytes);
-        size.WasRefused();
+        size.RecordRefusal();
         Assert.Equal(1u, size.Next(long.MaxValue));
-        size.Took(1, 100);
+        size.RecordPage(1, 100);
         Assert.Equal(8u, size.Next(long.MaxValue));
-        size.Took(0, 0);
+        size.RecordPage(0, 0);
         Assert.Equal(8u, size.Next(long.MaxValue));
     }
 }

@@ -109,11 +109,11 @@ public class RegionCacheTests
         region.Peers.Add(new Peer { Id = 3 });
         var cached = CachedRegion.Create(_keys, region, null)!;
         Assert.Equal(2ul, cached.Target.Id);
-        cached.TryAnotherThan(region.Peers[1]);
+        cached.SwitchToNextVoter(region.Peers[1]);
         Assert.Equal(3ul, cached.Target.Id);
-        cached.TryAnotherThan(region.Peers[1]);     // somebody else moved on already
+        cached.SwitchToNextVoter(region.Peers[1]);     // somebody else moved on already
         Assert.Equal(3ul, cached.Target.Id);
-        cached.TryAnotherThan(region.Peers[2]);
+        cached.SwitchToNextVoter(region.Peers[2]);
         Assert.Equal(2ul, cached.Target.Id);
     }
 

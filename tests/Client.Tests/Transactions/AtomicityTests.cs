@@ -109,7 +109,7 @@ public class AtomicityTests
         }
 
         _cluster.OnKv = (address, request, delivery, _) =>
-            request is PrewriteRequest && delivery.TryLeave() ? throw new NodeUnreachableException(address, "cut") : _served;
+            request is PrewriteRequest && delivery.TryMarkSent() ? throw new NodeUnreachableException(address, "cut") : _served;
         Assert.Throws(expected, () => _time.Run(() => transaction.CommitAsync()));
     }
 
@@ -137,7 +137,7 @@ public class AtomicityTests
         using var cancellation = new CancellationTokenSource();
         _cluster.OnKv = (address, request, delivery, attempt) =>
         {
-            if (request is not PrewriteRequest || !delivery.TryLeave())
+            if (request is not PrewriteRequest || !delivery.TryMarkSent())
                 return _served;
             _cluster.Handle(address, request);
             cancellation.Cancel();
@@ -298,7 +298,7 @@ public class AtomicityTests
         var closed = new TaskCompletionSource();
         cluster.OnKv = async (address, request, delivery, _) =>
         {
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             await closed.Task;
             throw new NodeUnreachableException(address, "the client was closed");
         };
@@ -338,7 +338,7 @@ public class AtomicityTests
         {
             if (request is not CommitRequest { CommitRole: CommitRole.Primary })
                 return null;
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             if (arrives)
                 _cluster.Handle(address, request);
             cancellation.Cancel();

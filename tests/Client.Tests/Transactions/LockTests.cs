@@ -213,7 +213,7 @@ public class LockTests
         {
             if (request is not PessimisticLockRequest || tries++ == 0)
                 return Task.FromResult<IRegionResponse?>(null);
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             var silence = new TaskCompletionSource<IRegionResponse?>();
             attempt.Register(() => silence.TrySetCanceled(attempt));
             return silence.Task;
@@ -230,7 +230,7 @@ public class LockTests
         await using var transaction = await tikv.Transactions.BeginAsync(_pessimistic);
         var tries = 0;
         _cluster.OnKv = (_, request, delivery, _) => Task.FromResult<IRegionResponse?>(
-            request is PessimisticLockRequest && tries++ == 0 && delivery.TryLeave()
+            request is PessimisticLockRequest && tries++ == 0 && delivery.TryMarkSent()
                 ? new PessimisticLockResponse
                 {
                     Errors =
@@ -370,7 +370,7 @@ public class LockTests
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync();
         _cluster.OnKv = (_, request, delivery, _) => Task.FromResult<IRegionResponse?>(
-            request is BatchGetRequest && delivery.TryLeave() ? new BatchGetResponse { Error = new KeyError { Abort = "no" } } : null);
+            request is BatchGetRequest && delivery.TryMarkSent() ? new BatchGetResponse { Error = new KeyError { Abort = "no" } } : null);
         await Assert.ThrowsAsync<ServerErrorException>(() => transaction.LockAsync("a".B()));
         _cluster.PutTxn("a", "theirs");
         await transaction.PutAsync("x".B(), "mine".B());
@@ -428,7 +428,7 @@ public class LockTests
         {
             if (request is not PessimisticLockRequest)
                 return Task.FromResult<IRegionResponse?>(null);
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             var deadlock = new Deadlock
             {
                 LockTs = 7,
@@ -451,7 +451,7 @@ public class LockTests
     {
         if (request is not PessimisticLockRequest { WaitTimeout: > 0 } waits)
             return null;
-        Assert.True(delivery.TryLeave());
+        Assert.True(delivery.TryMarkSent());
         var answer = (PessimisticLockResponse)_cluster.Handle(address, request);
         if (!answer.Errors.Any(e => e.Locked is not null))
             return answer;

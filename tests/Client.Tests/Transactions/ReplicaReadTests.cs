@@ -75,7 +75,7 @@ public class ReplicaReadTests
         {
             if (address != "n2:2")
                 return null;
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             await Scene.NeverAsync(attempt).ConfigureAwait(false);
             return null;
         };

@@ -306,7 +306,7 @@ public class TransactionTests
             if (request is PrewriteRequest && Interlocked.Increment(ref prewrites) == 2)
                 await areTwo.Task;
             await Task.Yield();
-            Assert.True(delivery.TryLeave());
+            Assert.True(delivery.TryMarkSent());
             var response = _cluster.Handle(address, request);
             lock (gate)
                 underWay--;

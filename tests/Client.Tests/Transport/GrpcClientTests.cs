@@ -105,7 +105,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
         var arrived = new CountdownEvent(3);
         _cluster.OnKv = async (_, _, delivery, _) =>
         {
-            delivery.TryLeave();
+            delivery.TryMarkSent();
             arrived.Signal();
             await Task.Delay(Timeout.Infinite);
             return null;

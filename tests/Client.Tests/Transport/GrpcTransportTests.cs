@@ -174,13 +174,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         var silence = new NodeSilence();
         bool[] Checks(int count) => [.. Enumerable.Range(0, count).Select(_ => silence.Check(isAwaited: true))];
-        Assert.DoesNotContain(true, Checks(NodeSilence.Questions));
-        silence.Heard();
-        Assert.DoesNotContain(true, Checks(NodeSilence.Questions));
+        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
+        silence.RecordActivity();
+        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
         Assert.True(silence.Check(isAwaited: true));
-        Assert.DoesNotContain(true, Checks(NodeSilence.Questions));
+        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
         Assert.False(silence.Check(isAwaited: false));
-        Assert.DoesNotContain(true, Checks(NodeSilence.Questions));
+        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
     }
 
     [Fact]

@@ -20,11 +20,11 @@ public class SessionIdsTests
     [Fact]
     public void Other_sessions_are_spread_over_a_few_shards()
     {
-        var shards = Enumerable.Range(0, 10_000).Select(i => SessionIds.ShardOf(SessionIds.AnywhereFor($"{i}"))!).Distinct().ToList();
+        var shards = Enumerable.Range(0, 10_000).Select(i => SessionIds.ShardOf(SessionIds.OnAnyNode($"{i}"))!).Distinct().ToList();
         Assert.Equal(64, shards.Count);
         Assert.DoesNotContain(shards, PlacementShards.IsShardId);
-        Assert.Equal(SessionIds.AnywhereFor("ada"), SessionIds.AnywhereFor("ada"));
-        Assert.NotEqual(SessionIds.ShardOf(SessionIds.AnywhereFor("ada")), SessionIds.ShardOf(SessionIds.AnywhereFor("ada", attempt: 1)));
+        Assert.Equal(SessionIds.OnAnyNode("ada"), SessionIds.OnAnyNode("ada"));
+        Assert.NotEqual(SessionIds.ShardOf(SessionIds.OnAnyNode("ada")), SessionIds.ShardOf(SessionIds.OnAnyNode("ada", attempt: 1)));
     }
 
     [Theory]

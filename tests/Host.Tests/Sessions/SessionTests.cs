@@ -279,7 +279,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     private static string SameShardAs(string id, string prefix = "") =>
         Enumerable.Range(0, int.MaxValue).Select(i => $"{prefix}{i}").First(other => Shard(other) == Shard(id));
 
-    private static string Shard(string id) => Hosting.Sessions.SessionIds.AnywhereFor(id).Split('-')[0];
+    private static string Shard(string id) => Hosting.Sessions.SessionIds.OnAnyNode(id).Split('-')[0];
 
     private static async Task<ulong> OutcomeAsync(SessionOwner owner, TxnOutcomeRequest question)
     {

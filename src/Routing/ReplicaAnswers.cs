@@ -6,22 +6,22 @@ namespace TiKvActors.Routing;
 /// Collects the last answers of a region's replicas during a call, for error messages. The parts of a batch call share one object; it describes the
 /// region that was asked last. Thread-safe.
 /// </summary>
-internal sealed class RegionInquiry
+internal sealed class ReplicaAnswers
 {
     private readonly Lock _gate = new();
-    private readonly Dictionary<ulong, (bool Answered, string What)> _heard = [];
+    private readonly Dictionary<ulong, (bool Answered, string What)> _answers = [];
     private Region? _region;
 
     /// <param name="answered">False if the store could not be reached or did not answer.</param>
     /// <param name="what">The error that the store returned, or the reason why there is no answer.</param>
-    public void Heard(Region region, ulong storeId, bool answered, string what)
+    public void Record(Region region, ulong storeId, bool answered, string what)
     {
         lock (_gate)
         {
             if (_region?.Id != region.Id)
-                _heard.Clear();
+                _answers.Clear();
             _region = region;
-            _heard[storeId] = (answered, what);
+            _answers[storeId] = (answered, what);
         }
     }
 
@@ -29,15 +29,15 @@ internal sealed class RegionInquiry
     /// Records an attempt that ended early because the call's time was over. An earlier answer of the same store is kept, because this attempt says
     /// nothing about it.
     /// </summary>
-    public void HeardNothingYet(Region region, ulong storeId, string what)
+    public void RecordUnfinishedAttempt(Region region, ulong storeId, string what)
     {
         lock (_gate)
         {
-            if (_region?.Id == region.Id && _heard.ContainsKey(storeId))
+            if (_region?.Id == region.Id && _answers.ContainsKey(storeId))
                 return;
         }
 
-        Heard(region, storeId, answered: false, what);
+        Record(region, storeId, answered: false, what);
     }
 
     /// <summary>True if all voters were asked and no majority of them answered.</summary>
@@ -48,8 +48,8 @@ internal sealed class RegionInquiry
             lock (_gate)
             {
                 var voters = Voters();
-                return voters.Count > 0 && voters.TrueForAll(_heard.ContainsKey)
-                    && voters.Count(store => _heard[store].Answered) <= voters.Count / 2;
+                return voters.Count > 0 && voters.TrueForAll(_answers.ContainsKey)
+                    && voters.Count(store => _answers[store].Answered) <= voters.Count / 2;
             }
         }
     }
@@ -61,7 +61,7 @@ internal sealed class RegionInquiry
         {
             if (_region is null)
                 return "no replica was asked";
-            var replicas = Voters().Select(store => !_heard.TryGetValue(store, out var heard) ? $"store {store} was not asked"
+            var replicas = Voters().Select(store => !_answers.TryGetValue(store, out var heard) ? $"store {store} was not asked"
                 : heard.Answered ? $"store {store} answered: {heard.What}"
                 : $"store {store} did not answer: {heard.What}");
             return $"of its {Voters().Count} voters, {string.Join("; ", replicas)}";

@@ -9,18 +9,18 @@ namespace TiKvActors.Grpc.Services;
 /// Limits the bytes of a stream's answers that its client has not taken. The length of an answer isn't known before it arrives. So no more requests
 /// are read while many bytes wait, and the answer of a read that exceeds the limit is replaced by an error that makes the client retry. Thread-safe.
 /// </summary>
-internal sealed class UntakenAnswers
+internal sealed class ResponseBacklog
 {
     /// <summary>Answers of reads beyond this limit are replaced. A single answer may be longer.</summary>
     public const long MaxBytes = 64 << 20;
 
-    private const long ManyBytes = 4 << 20;
+    private const long LargeBytes = 4 << 20;
 
     private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(100);
 
     private long _bytes;
 
-    public bool AreMany => Volatile.Read(ref _bytes) >= ManyBytes;
+    public bool IsLarge => Volatile.Read(ref _bytes) >= LargeBytes;
 
     /// <returns>The number of bytes that the batch takes, for <see cref="Remove"/>.</returns>
     public int Add(BatchCommandsResponse batch)
