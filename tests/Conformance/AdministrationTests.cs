@@ -17,36 +17,13 @@ namespace TiKvActors.Conformance;
 /// <summary>
 /// Tests administration over gRPC: through a node in an application, and through a member without a store, which forwards the requests.
 /// </summary>
-public sealed class AdministrationTests : IAsyncLifetime
+public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : IClassFixture<AdministrationTests.Cluster>
 {
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
 
-    private readonly TemporaryDirectory _data = new();
-    private readonly int _port = 2551 + PlaygroundProcess.FreePortOffset();
-    private IHost _node = null!;
-    private IHost _member = null!;
-
-    public async Task InitializeAsync()
-    {
-        _node = Application(new TikvNodeOptions { DataDirectory = _data.Path, Port = _port, ClientPortOffset = _port - 2551 });
-        _member = Application(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@127.0.0.1:{_port}"] });
-        foreach (var application in new[] { _node, _member })
-        {
-            await application.StartAsync();
-            await ServiceOf(application).ReadyAsync().WaitAsync(_patience);
-        }
-    }
-
-    public async Task DisposeAsync()
-    {
-        foreach (var application in new[] { _member, _node })
-        {
-            await application.StopAsync();
-            application.Dispose();
-        }
-
-        _data.Dispose();
-    }
+    private readonly int _port = cluster.Port;
+    private readonly IHost _node = cluster.Node;
+    private readonly IHost _member = cluster.Member;
 
     [Fact]
     public async Task Every_node_serves_administration()
@@ -137,5 +114,38 @@ public sealed class AdministrationTests : IAsyncLifetime
         var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
         builder.Services.AddTiKvActors(options);
         return builder.Build();
+    }
+
+    public sealed class Cluster : IAsyncLifetime
+    {
+        private readonly TemporaryDirectory _data = new();
+
+        public int Port { get; } = 2551 + PlaygroundProcess.FreePortOffset();
+
+        public IHost Node { get; private set; } = null!;
+
+        public IHost Member { get; private set; } = null!;
+
+        public async Task InitializeAsync()
+        {
+            Node = Application(new TikvNodeOptions { DataDirectory = _data.Path, Port = Port, ClientPortOffset = Port - 2551 });
+            Member = Application(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@127.0.0.1:{Port}"] });
+            foreach (var application in new[] { Node, Member })
+            {
+                await application.StartAsync();
+                await ServiceOf(application).ReadyAsync().WaitAsync(_patience);
+            }
+        }
+
+        public async Task DisposeAsync()
+        {
+            foreach (var application in new[] { Member, Node })
+            {
+                await application.StopAsync();
+                application.Dispose();
+            }
+
+            _data.Dispose();
+        }
     }
 }

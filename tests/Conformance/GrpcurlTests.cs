@@ -5,7 +5,7 @@ namespace TiKvActors.Conformance;
 
 /// <summary>
 /// Tests the services with <c>grpcurl</c>, as an administrator uses it: without <c>.proto</c> files, so that it learns the services by reflection,
-/// and with requests in JSON. <c>./tkv test</c> installs it on machines with micromamba.
+/// and with requests in JSON.
 /// </summary>
 public sealed class GrpcurlTests
 {
@@ -54,7 +54,7 @@ public sealed class GrpcurlTests
         {
             var folders = Environment.GetEnvironmentVariable("PATH")?.Split(Path.PathSeparator) ?? [];
             if (!folders.Any(f => File.Exists(Path.Combine(f, Program))))
-                Skip = "grpcurl is not on the PATH";
+                Skip = "grpcurl is not on the PATH: install it from conda-forge or https://github.com/fullstorydev/grpcurl";
         }
     }
 }

@@ -5,51 +5,44 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Conformance;
 
 /// <summary>Tests the server with @grpc/grpc-js. node/grpc.js contains the cases, and runs all of them once.</summary>
-public sealed class NodeTests(NodeTests.Servers servers) : IClassFixture<NodeTests.Servers>
+public sealed class NodeTests
 {
+    private const int MaxReceiveBytes = 1000;
+
+    private static readonly Lazy<Task<ProgramRun>> _run = new(RunAsync);
+
     public static TheoryData<string> Cases => ProgramRun.CasesOf("grpc.js");
 
     [NodeTheory]
     [MemberData(nameof(Cases))]
-    public void Node_js_client_sees_correct_gRPC(string sees) => servers.Run!.AssertPassed(sees);
+    public async Task Node_js_client_sees_correct_gRPC(string sees) => (await _run.Value).AssertPassed(sees);
 
-    /// <summary>Servers with the echo service, each with other settings.</summary>
-    public sealed class Servers : IAsyncLifetime
+    /// <summary>Runs the program against servers with the echo service, each with other settings.</summary>
+    private static async Task<ProgramRun> RunAsync()
     {
-        private const int MaxReceiveBytes = 1000;
-
-        internal ProgramRun? Run { get; private set; }
-
-        public async Task InitializeAsync()
+        using var directory = new TemporaryDirectory();
+        var tls = Tls(directory);
+        await using var plain = await TestServer.StartAsync();
+        await using var limited = await TestServer.StartAsync(
+            s => s with { MaxReceiveBytes = MaxReceiveBytes, CompressesResponses = true });
+        await using var secure = await TestServer.StartAsync(s => s with { Tls = tls });
+        return await ProgramRun.OfAsync("grpc.js", new
         {
-            if (NodePackages.Unavailable is not null)
-                return;
-            using var directory = new TemporaryDirectory();
-            var tls = Tls(directory);
-            await using var plain = await TestServer.StartAsync();
-            await using var limited = await TestServer.StartAsync(
-                s => s with { MaxReceiveBytes = MaxReceiveBytes, CompressesResponses = true });
-            await using var secure = await TestServer.StartAsync(s => s with { Tls = tls });
-            Run = await ProgramRun.OfAsync("grpc.js", new
-            {
-                plain = plain.Port,
-                limited = limited.Port,
-                secure = secure.Port,
-                maxReceiveBytes = MaxReceiveBytes,
-                authority = directory.File("authority.pem"),
-                certificate = tls.CertificateFile,
-                key = tls.KeyFile,
-            });
-        }
+            plain = plain.Port,
+            limited = limited.Port,
+            secure = secure.Port,
+            maxReceiveBytes = MaxReceiveBytes,
+            authority = directory.File("authority.pem"),
+            certificate = tls.CertificateFile,
+            key = tls.KeyFile,
+        });
+    }
 
-        public Task DisposeAsync() => Task.CompletedTask;
-
-        private static TlsSettings Tls(TemporaryDirectory directory)
-        {
-            var authority = CertificateAuthority.Create("Conformance");
-            File.WriteAllText(directory.File("authority.pem"), authority.Pem);
-            var certificate = authority.Certificate("server", ["127.0.0.1"]);
-            return authority.WritePem(certificate, directory.File("server"), directory.File("authority.pem"));
-        }
+    private static TlsSettings Tls(TemporaryDirectory directory)
+    {
+        var authority = CertificateAuthority.Create("Conformance");
+        File.WriteAllText(directory.File("authority.pem"), authority.Pem);
+        var certificate = authority.Certificate("server", ["127.0.0.1"]);
+        return authority.WritePem(certificate, directory.File("server"), directory.File("authority.pem"));
     }
 }

@@ -1,6 +1,6 @@
 namespace TiKvActors.Conformance;
 
-/// <summary>Finds the Linux distribution's Python and its gRPC packages. <c>./tkv test</c> installs them on machines with apt.</summary>
+/// <summary>Finds the Linux distribution's Python and its gRPC packages.</summary>
 internal static class PythonPackages
 {
     /// <summary>
@@ -28,7 +28,7 @@ internal static class PythonPackages
                 return null;
         }
 
-        return $"the second foreign client of gRPC needs {Interpreter} with Debian's packages python3-grpcio and python3-protobuf";
+        return $"{Interpreter} has no gRPC: apt-get install python3-grpcio python3-protobuf";
     }
 }
 

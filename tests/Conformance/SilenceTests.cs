@@ -10,33 +10,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Conformance;
 
 /// <summary>Tests a node whose store doesn't serve and whose PD never answers. Clients without a deadline must get an error.</summary>
-public sealed class SilenceTests : IAsyncLifetime
+public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<SilenceTests.Node>
 {
-    private TikvHost? _host;
-    private GrpcServer? _server;
-
-    public async Task InitializeAsync()
-    {
-        // The node's only contact is an address where no node listens.
-        _host = await TikvHost.StartAsync(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = ["1@127.0.0.1:1"] }.ToConfig());
-        var actors = new NodeActors(() => _host.System);
-        _server = await GrpcServer.StartAsync(
-            new GrpcSettings("127.0.0.1", 0),
-            [
-                new GrpcService(Tikv.Descriptor, binder => Tikv.BindService(binder, new KvService(actors, 0, new Redirections(TimeProvider.System)))),
-                new GrpcService(PD.Descriptor, binder => PD.BindService(binder, new PdService(actors, new PdMembers(actors)))),
-            ],
-            _ => Task.FromResult(true), pages: null, (_, _) => { }, "test.host", "test.port");
-    }
-
-    public async Task DisposeAsync()
-    {
-        if (_server is not null)
-            await _server.DisposeAsync();
-        if (_host is not null)
-            await _host.DisposeAsync();
-    }
-
     [Theory]
     [InlineData("tikvpb.Tikv/RawGet")]
     [InlineData("tikvpb.Tikv/BatchCommands")]
@@ -46,7 +21,7 @@ public sealed class SilenceTests : IAsyncLifetime
         IMessage message = method == "pdpb.PD/Tso" ? new TsoRequest { Count = 1 } : new RawGetRequest();
         // The client sends one message, keeps the stream open and waits.
         using var body = new OpenContent(Http2Client.Frame(message));
-        using var client = new Http2Client(_server!.Port);
+        using var client = new Http2Client(node.Port);
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         var request = Http2Client.Request("", body);
         request.RequestUri = new Uri($"/{method}", UriKind.Relative);
@@ -61,7 +36,7 @@ public sealed class SilenceTests : IAsyncLifetime
     public async Task A_hostile_length_in_a_nested_message_is_refused()
     {
         byte[] request = [0x0A, 0xFB, 0xFF, 0xFF, 0xFF, 0x07, 0x12, 0xFF, 0xFF, 0xFF, 0x7F, 0x00];
-        using var client = new Http2Client(_server!.Port);
+        using var client = new Http2Client(node.Port);
         var call = Http2Client.Request("", new ByteArrayContent(Http2Client.Frame(0, (uint)request.Length, request)));
         call.RequestUri = new Uri("/tikvpb.Tikv/RawGet", UriKind.Relative);
         using var response = await client.SendAsync(call);
@@ -69,5 +44,35 @@ public sealed class SilenceTests : IAsyncLifetime
         var (status, message) = Http2Client.StatusOf(response);
         Assert.Equal((int)StatusCode.Internal, status);
         Assert.StartsWith("a message of 12 bytes cannot be parsed", message, StringComparison.Ordinal);
+    }
+
+    public sealed class Node : IAsyncLifetime
+    {
+        private TikvHost? _host;
+        private GrpcServer? _server;
+
+        public int Port => _server!.Port;
+
+        public async Task InitializeAsync()
+        {
+            // The node's only contact is an address where no node listens.
+            _host = await TikvHost.StartAsync(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = ["1@127.0.0.1:1"] }.ToConfig());
+            var actors = new NodeActors(() => _host.System);
+            _server = await GrpcServer.StartAsync(
+                new GrpcSettings("127.0.0.1", 0),
+                [
+                    new GrpcService(Tikv.Descriptor, binder => Tikv.BindService(binder, new KvService(actors, 0, new Redirections(TimeProvider.System)))),
+                    new GrpcService(PD.Descriptor, binder => PD.BindService(binder, new PdService(actors, new PdMembers(actors)))),
+                ],
+                _ => Task.FromResult(true), pages: null, (_, _) => { }, "test.host", "test.port");
+        }
+
+        public async Task DisposeAsync()
+        {
+            if (_server is not null)
+                await _server.DisposeAsync();
+            if (_host is not null)
+                await _host.DisposeAsync();
+        }
     }
 }

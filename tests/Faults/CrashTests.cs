@@ -4,6 +4,7 @@ namespace TiKvActors.Faults;
 public sealed class CrashTests
 {
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Nothing_acknowledged_is_lost_by_kills()
     {
         using var run = new CrashRun(new CrashOptions { Rounds = 3, Seed = 11 }, TextWriter.Null);
@@ -19,6 +20,7 @@ public sealed class CrashTests
 
     /// <summary>Proves that the tests above would find a log that isn't synced.</summary>
     [GccTheory]
+    [Trait("Tier", "Full")]
     [InlineData("lie sync */raft/*.log")]
     [InlineData("lie sync */data/*.log")]
     public async Task A_log_that_is_not_synced_is_noticed(string rule)

@@ -9,6 +9,7 @@ namespace TiKvActors.Faults;
 /// <summary>
 /// Tests playgrounds in which one store has damaged or unreadable files. This store must report the damage, and the other stores must keep serving.
 /// </summary>
+[Trait("Tier", "Full")]
 public sealed class DamageTests
 {
     private const int Rows = 400;

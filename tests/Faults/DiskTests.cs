@@ -15,6 +15,7 @@ public sealed class DiskTests
 
     /// <summary>The fault affects the disk of the store that leads.</summary>
     [GccTheory]
+    [Trait("Tier", "Full")]
     [InlineData("eio sync store-{0}/raft/*.log")]
     [InlineData("eio write store-{0}/data/*.log")]
     [InlineData("enospc write store-{0}/raft/*.log")]
@@ -65,6 +66,7 @@ public sealed class DiskTests
     }
 
     [TmpfsFact]
+    [Trait("Tier", "Full")]
     public async Task A_full_tmpfs_refuses_writes_and_serves_reads_until_there_is_room()
     {
         using var disk = new Tmpfs("128m");
@@ -73,6 +75,7 @@ public sealed class DiskTests
 
     /// <param name="reserve">With 1 B, RocksDB is the first to meet the full disk.</param>
     [TmpfsTheory]
+    [Trait("Tier", "Full")]
     [InlineData("256 MiB")]
     [InlineData("1 B")]
     public async Task Store_whose_disk_is_full_at_start_is_reported_and_the_other_stores_keep_serving(string reserve)

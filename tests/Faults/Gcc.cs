@@ -8,7 +8,7 @@ internal static class Gcc
     /// <summary>Why tests can't preload libraries on this machine; null if they can.</summary>
     public static string? Unavailable { get; } = !OperatingSystem.IsLinux()
         ? "libraries are preloaded for tests on Linux only"
-        : HasGcc() ? null : "the libraries that are preloaded for tests need gcc";
+        : HasGcc() ? null : "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev";
 
     /// <param name="source">The name of a source file in the directory of the test assembly. The output is written to the same directory.</param>
     /// <returns>The path of the output. It is compiled again only if the source is newer.</returns>

@@ -6,6 +6,7 @@ using Xunit.Abstractions;
 namespace TiKvActors.Faults;
 
 /// <summary>Tests clusters of separate node processes in which PD's node has a fault.</summary>
+[Trait("Tier", "Full")]
 public sealed class ServerFaultTests(ITestOutputHelper print)
 {
     [GccFact]

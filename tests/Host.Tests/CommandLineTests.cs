@@ -10,7 +10,8 @@ using TiKvActors.Host.Transfer;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Commands as a user types them, against one playground.</summary>
-public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<CommandLineTests.Cluster>
+[Collection(nameof(SharedPlayground))]
+public class CommandLineTests(SharedPlayground cluster)
 {
     [Fact]
     public async Task Key_can_be_written_read_and_deleted()
@@ -887,21 +888,5 @@ public class CommandLineTests(CommandLineTests.Cluster cluster) : IClassFixture<
         var (output, error) = (new StringWriter(), new StringWriter());
         var exitCode = await Tkv.RunAsync(all, new InvocationConfiguration { Output = output, Error = error });
         return (exitCode, output.ToString(), error.ToString());
-    }
-
-    public sealed class Cluster : IAsyncLifetime
-    {
-        private PlaygroundProcess? _playground;
-
-        public string Endpoint => _playground!.Endpoint;
-
-        public string ActorAddress => _playground!.ActorAddress;
-
-        public string Management => _playground!.Management;
-
-        public async Task InitializeAsync() =>
-            _playground = await PlaygroundProcess.StartAsync("--ephemeral --set tikv.pd.replica-schedule-limit=63", PlaygroundProcess.FreePortOffset());
-
-        public async Task DisposeAsync() => await _playground!.DisposeAsync();
     }
 }

@@ -8,7 +8,8 @@ namespace TiKvActors.Host.Tests;
 /// Checks that bytes pass between a shell and a cluster unchanged, or are refused, whatever the locale is. <c>tkv</c> runs as a separate process,
 /// because .NET decodes arguments, standard input and output before the program sees them.
 /// </summary>
-public class ExactBytesTests(CommandLineTests.Cluster cluster) : IClassFixture<CommandLineTests.Cluster>
+[Collection(nameof(SharedPlayground))]
+public class ExactBytesTests(SharedPlayground cluster)
 {
     private const string Latin1 = "LC_ALL=en_US.ISO-8859-1";
 

@@ -5,6 +5,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests transactions with so many keys that their commit takes a while.</summary>
+[Trait("Tier", "Full")]
 public class LargeTransactionTests
 {
     private const int Keys = 50_000;

@@ -18,6 +18,7 @@ namespace TiKvActors.Host.Tests;
 /// the counter from every store. A paused store also gets reads through separate connections while another store leads. No response may be less than
 /// the last value that was acknowledged before its request.
 /// </summary>
+[Trait("Tier", "Full")]
 public class LeaseTests
 {
     private static readonly byte[] _key = "counter"u8.ToArray();

@@ -84,6 +84,7 @@ public class ManagementTests
 
     /// <summary>When the node starts, it can't reach the cluster that it is configured with.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Embedded_PD_node_with_the_data_of_another_cluster_is_refused_once_its_cluster_answers()
     {
         using var directory = new TemporaryDirectory();

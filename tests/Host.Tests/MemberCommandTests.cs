@@ -6,35 +6,25 @@ using TiKvActors.Hosting;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests <c>ctl member</c> as a user types it, with a meta group of one member. The nodes of the added members are never started.</summary>
-public sealed class MemberCommandTests : IAsyncLifetime
+public sealed class MemberCommandTests
 {
-    private readonly TemporaryDirectory _directory = new();
     private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
-    private TikvHost _host = null!;
 
     private string Address => $"127.0.0.1:{2551 + _portOffset}";
-
-    public async Task InitializeAsync()
-    {
-        _host = await TikvHost.StartAsync(new TikvNodeOptions
-        {
-            DataDirectory = _directory.File("node"),
-            Port = 2551 + _portOffset,
-            ClientPortOffset = _portOffset,
-            Members = [$"1@{Address}"],
-        }.ToConfig());
-        await _host.Clients!.Serving;
-    }
-
-    public async Task DisposeAsync()
-    {
-        await _host.DisposeAsync();
-        _directory.Dispose();
-    }
 
     [Fact]
     public async Task Members_are_listed_added_and_removed()
     {
+        using var directory = new TemporaryDirectory();
+        await using var host = await TikvHost.StartAsync(new TikvNodeOptions
+        {
+            DataDirectory = directory.File("node"),
+            Port = 2551 + _portOffset,
+            ClientPortOffset = _portOffset,
+            Members = [$"1@{Address}"],
+        }.ToConfig());
+        await host.Clients!.Serving;
+
         var (exitCode, output, _) = await RunAsync("list");
         Assert.Equal(0, exitCode);
         Assert.Matches($@"1 +{Address} +voter, leader +yes +0 +yes", output);
@@ -80,7 +70,7 @@ public sealed class MemberCommandTests : IAsyncLifetime
     }
 
     private Task<(int ExitCode, string Output, string Error)> RunAsync(params string[] arguments) =>
-        TypeAsync(["ctl", "member", .. arguments, "--endpoint", _host.Clients!.PdAddress]);
+        TypeAsync(["ctl", "member", .. arguments, "--endpoint", $"127.0.0.1:{2379 + _portOffset}"]);
 
     private static async Task<(int ExitCode, string Output, string Error)> TypeAsync(string[] arguments)
     {

@@ -7,6 +7,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests <c>playground --processes</c>, whose stores are killed, paused and resumed from outside.</summary>
+[Trait("Tier", "Full")]
 public class PlaygroundProcessesTests
 {
     [Fact]

@@ -43,6 +43,7 @@ public class PlaygroundTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Store_can_be_stopped_and_started_during_reads_and_writes()
     {
         await using var playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
@@ -83,6 +84,7 @@ public class PlaygroundTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Data_directory_in_use_or_of_another_API_mode_is_refused()
     {
         using var data = new TemporaryDirectory();

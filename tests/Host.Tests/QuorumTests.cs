@@ -7,6 +7,7 @@ using TiKvActors.Stress;
 
 namespace TiKvActors.Host.Tests;
 
+[Trait("Tier", "Full")]
 public class QuorumTests
 {
     [Theory]

@@ -7,7 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Compiles and runs the code that the README and the pages that it links to show.</summary>
-public class ReadmeTests(CommandLineTests.Cluster cluster) : IClassFixture<CommandLineTests.Cluster>
+[Collection(nameof(SharedPlayground))]
+public class ReadmeTests(SharedPlayground cluster)
 {
     [Theory]
     [InlineData("docs/start/getting-started.md", "ReadmeExample.cs", "using System.Text;\nusing TiKvActors.Client;\n\n")]

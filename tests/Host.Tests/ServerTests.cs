@@ -65,6 +65,7 @@ public class ServerTests(ITestOutputHelper print)
 
     /// <summary>The failure detector would need an hour to suspect a node.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task PD_stays_on_a_paused_node_and_moves_from_a_killed_one_without_waiting_for_the_failure_detector()
     {
         await using var cluster = new ServerCluster(3, print) { Settings = "--set akka.cluster.failure-detector.acceptable-heartbeat-pause=1h" };
@@ -93,6 +94,7 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Servers_form_a_cluster_with_seeds_in_any_order_and_under_any_name_of_the_machine()
     {
         await using var cluster = new ServerCluster(3, print);
@@ -108,6 +110,7 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Majority_serves_after_a_full_stop_and_a_minority_reports_the_missing_quorum()
     {
         await using var cluster = new ServerCluster(3, print);
@@ -145,6 +148,7 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Regions_stay_available_and_elect_leaders_while_every_PD_node_is_down()
     {
         await using var cluster = new ServerCluster(4, print) { Members = 1, Settings = "--set tikv.pd.initial-stores=3" };
@@ -172,6 +176,7 @@ public class ServerTests(ITestOutputHelper print)
     /// has its address, and how to remove that store.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Second_node_with_the_same_address_is_refused()
     {
         using var root = new TemporaryDirectory();
@@ -205,6 +210,7 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Cluster_begun_with_one_server_warns_and_adds_the_missing_replicas_when_stores_join()
     {
         await using var cluster = new ServerCluster(3, print) { Members = 1 };
@@ -238,6 +244,7 @@ public class ServerTests(ITestOutputHelper print)
     /// A rolling replacement continues as soon as a node is ready. If this node were ready, the loss of one more directory would lose the cluster.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Server_that_lost_its_directory_is_not_ready_and_reports_the_remedy()
     {
         using var root = new TemporaryDirectory();
@@ -260,6 +267,7 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Server_with_the_directory_of_another_cluster_refuses_to_start()
     {
         using var root = new TemporaryDirectory();
@@ -285,6 +293,7 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Copy_of_a_store_is_refused_and_the_original_continues()
     {
         using var root = new TemporaryDirectory();

@@ -5,6 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests the dialog of <c>ctl unsafe recover</c>, on a playground that has lost one of its two stores.</summary>
+[Trait("Tier", "Full")]
 public class UnsafeCommandTests
 {
     /// <summary>Runs the command after it on a pseudo-terminal, with script(1).</summary>

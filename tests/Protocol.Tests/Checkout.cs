@@ -5,11 +5,6 @@ internal static class Checkout
 {
     public static string Root { get; } = FindRoot();
 
-    /// <summary>The folder with recorded facts about TiKV's wire protocol. It is next to the checkout; null if it does not exist.</summary>
-    public static string? WireFacts { get; } = Directory.Exists(Path.Combine(Root, "../shared/wire"))
-        ? Path.Combine(Root, "../shared/wire")
-        : null;
-
     private static string FindRoot()
     {
         var folder = new DirectoryInfo(AppContext.BaseDirectory);

@@ -5,7 +5,7 @@ using Google.Protobuf.Reflection;
 namespace TiKvActors.Protocol.Tests;
 
 /// <summary>
-/// Compares the .proto files with the recorded facts about kvproto: names, numbers, types, labels, oneofs and reserved numbers.
+/// Compares the .proto files with the facts in the folder kvproto: names, numbers, types, labels, oneofs and reserved numbers.
 /// </summary>
 public partial class WireFactsTests
 {
@@ -24,7 +24,7 @@ public partial class WireFactsTests
     internal static IEnumerable<FieldDescriptor> OwnFieldsOfKvproto =>
         Messages.Where(IsKvproto).SelectMany(m => m.Fields.InDeclarationOrder()).Where(f => f.FieldNumber >= FirstOwnField);
 
-    [WireFactsFact]
+    [Fact]
     public void Messages_and_fields_match_kvproto()
     {
         var facts = Csv("fields.csv").Where(r => r[2] != "")
@@ -55,7 +55,7 @@ public partial class WireFactsTests
         Assert.True(compared > 300, $"only {compared} fields compared");
     }
 
-    [WireFactsFact]
+    [Fact]
     public void Own_fields_and_packages_do_not_collide_with_kvproto()
     {
         var packages = Csv("fields.csv").Select(r => r[1].Split('.')[0]).ToHashSet();
@@ -63,7 +63,7 @@ public partial class WireFactsTests
         Assert.True(Csv("fields.csv").Where(r => r[2] != "").Max(r => int.Parse(r[2], CultureInfo.InvariantCulture)) < FirstOwnField);
     }
 
-    [WireFactsFact]
+    [Fact]
     public void Enums_match_kvproto()
     {
         var facts = Csv("enums.csv").ToLookup(r => r[1], r => $"{r[2]} = {r[3]}");
@@ -72,7 +72,7 @@ public partial class WireFactsTests
             Assert.Equal(facts[type.FullName].Order(), type.Values.Select(v => $"{v.Name} = {v.Number}").Order());
     }
 
-    [WireFactsFact]
+    [Fact]
     public void Numbers_reserved_in_kvproto_are_reserved()
     {
         var ours = Messages.ToDictionary(m => m.FullName);
@@ -103,18 +103,9 @@ public partial class WireFactsTests
     };
 
     private static IEnumerable<string[]> Csv(string file) =>
-        File.ReadLines(Path.Combine(Checkout.WireFacts!, file)).Skip(1)
+        File.ReadLines(Path.Combine(Checkout.Root, "tests/Protocol.Tests/kvproto", file)).Skip(1)
             .Select(line => Cell().Matches(line).Select(m => m.Value.Trim('"')).ToArray());
 
     [GeneratedRegex("(?<=^|,)(\"[^\"]*\"|[^,]*)")]
     private static partial Regex Cell();
-
-    private sealed class WireFactsFactAttribute : FactAttribute
-    {
-        public WireFactsFactAttribute()
-        {
-            if (Checkout.WireFacts is null)
-                Skip = "the facts about TiKV's wire (../shared/wire) are not beside this checkout";
-        }
-    }
 }

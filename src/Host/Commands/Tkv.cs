@@ -68,7 +68,7 @@ public static class Tkv
             BenchCommand.Create(),
             CompletionCommand.Create(),
             ScriptCommand.Create("sim", "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"),
-            ScriptCommand.Create("test", "Run every test of the repository: ./tkv test"),
+            ScriptCommand.Create("test", "Run the tests of the repository: ./tkv test [--full] [AREA]"),
         };
 
     private static string CommandPath(ParseResult parsed)

@@ -14,6 +14,7 @@ public sealed class CrashTests(CrashCluster cluster) : IClassFixture<CrashCluste
         Trouble.None, Trouble.Restart, Trouble.ShortAbsence, Trouble.Split, Trouble.SplitWhosePeerFails, Trouble.FailedPeer);
 
     [Theory]
+    [Trait("Tier", "Full")]
     [MemberData(nameof(Points))]
     public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) => cluster.CrashAsync(first, second);
 
@@ -33,6 +34,7 @@ public sealed class CrashDuringSnapshotTests(CrashCluster cluster) : IClassFixtu
     public static TheoryData<string, string?> Points => CrashPoints.With(Trouble.LongAbsence, Trouble.FailedPull);
 
     [Theory]
+    [Trait("Tier", "Full")]
     [MemberData(nameof(Points))]
     public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) => cluster.CrashAsync(first, second);
 }
@@ -43,6 +45,7 @@ public sealed class CrashDuringMoveTests(CrashCluster cluster) : IClassFixture<C
     public static TheoryData<string, string?> Points => CrashPoints.With(Trouble.Move);
 
     [Theory]
+    [Trait("Tier", "Full")]
     [MemberData(nameof(Points))]
     public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) => cluster.CrashAsync(first, second);
 }

@@ -31,6 +31,7 @@ public sealed class DamageTests
 
     /// <summary>Clients that lose the leader of a region ask PD for the new one.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task PD_keeps_answering_region_queries_while_its_disk_refuses_writes()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.store.engine-restart-backoff = 100ms");
@@ -57,6 +58,7 @@ public sealed class DamageTests
 
     /// <summary>Otherwise, the region's peer on this store would be down until an operator restarted the node.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Store_reopens_its_engines_when_it_cannot_read_the_state_of_a_failed_peer()
     {
         const string backoffs = "tikv.store { engine-restart-backoff = 100ms, peer-restart-backoff = 50ms }";
@@ -87,6 +89,7 @@ public sealed class DamageTests
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(FailPoints.SnapshotRecorded)]
     [InlineData(FailPoints.SnapshotCleared)]
     [InlineData(FailPoints.SnapshotIngested)]
@@ -115,6 +118,7 @@ public sealed class DamageTests
 
     /// <summary>One of two peers on a store fails. The other one leads its region, and is not affected.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Peer_that_cannot_write_its_data_restarts_without_affecting_other_regions()
     {
         // The back-off must last long enough for the checks that are made while the peer is stopped.
@@ -197,6 +201,7 @@ public sealed class DamageTests
 
     /// <summary>A read returns everything that was acknowledged before it began, even while the leader changes.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Reads_are_never_stale_while_the_leadership_moves()
     {
         await using var cluster = await TestCluster.StartAsync();

@@ -2,6 +2,7 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
+[Trait("Tier", "Full")]
 public sealed class EngineCloseTests
 {
     /// <summary>

@@ -67,6 +67,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Ten_regions_fail_over_when_a_node_stops()
     {
         await using var cluster = await TestCluster.StartAsync();
@@ -108,6 +109,7 @@ public sealed class FailoverTests
     /// An attempt may take as long as the whole request, so a request that waits for a stopped node has no time left to try another one.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Routed_request_does_not_wait_for_a_node_that_has_stopped()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.gateway.attempt-timeout = 60s");

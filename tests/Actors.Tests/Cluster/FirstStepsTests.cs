@@ -1,14 +1,15 @@
 namespace TiKvActors.Actors.Tests.Cluster;
 
-public sealed class FirstStepsTests
+[Collection(nameof(ThreeNodes))]
+public sealed class FirstStepsTests(ThreeNodes shared)
 {
     [Fact]
     public async Task Three_nodes_form_a_cluster_and_serve_requests()
     {
-        await using var cluster = await TestCluster.StartAsync();
-        await cluster.Client.PutAsync("a", "1");
-        Assert.Equal("1", await cluster.Client.GetAsync("a"));
-        Assert.Null(await cluster.Client.GetAsync("b"));
+        var (cluster, prefix) = (shared.Cluster, shared.NewPrefix());
+        await cluster.Client.PutAsync($"{prefix}a", "1");
+        Assert.Equal("1", await cluster.Client.GetAsync($"{prefix}a"));
+        Assert.Null(await cluster.Client.GetAsync($"{prefix}b"));
         await cluster.AllReplicasAreEqualAsync();
     }
 }

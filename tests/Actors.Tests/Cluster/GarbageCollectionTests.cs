@@ -59,6 +59,7 @@ public sealed class GarbageCollectionTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Transaction_that_holds_back_the_safe_point_keeps_its_locks()
     {
         await using var cluster = await TestCluster.StartAsync(config: $"{ByHand}\ntikv.region.lasting-lock-time = 200ms");
@@ -76,6 +77,7 @@ public sealed class GarbageCollectionTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Garbage_collection_runs_without_an_operator()
     {
         await using var cluster = await TestCluster.StartAsync(config: Quick);
@@ -100,6 +102,7 @@ public sealed class GarbageCollectionTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Locks_of_a_dead_client_are_removed_before_the_safe_point_passes_them()
     {
         await using var cluster = await TestCluster.StartAsync(
@@ -131,6 +134,7 @@ public sealed class GarbageCollectionTests
 
     /// <summary>Without a majority, locks cannot be scanned, so the collection cannot end before the new PD starts.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task New_PD_finishes_the_garbage_collection_that_its_predecessor_began()
     {
         await using var cluster = await TestCluster.StartAsync(config: ByHand);
@@ -152,6 +156,7 @@ public sealed class GarbageCollectionTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Regions_without_garbage_stay_hibernated_during_a_collection()
     {
         await using var cluster = await TestCluster.StartAsync(config: ByHand);

@@ -6,7 +6,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Messages with which an attacker who reaches the port of the actor protocol tries to make a node create objects.</summary>
-public sealed class HostileMessageTests
+[Collection(nameof(OneNode))]
+public sealed class HostileMessageTests(OneNode shared)
 {
     private static int _created;
 
@@ -28,9 +29,8 @@ public sealed class HostileMessageTests
     public async Task Unknown_sender_cannot_make_a_node_create_objects(string way)
     {
         _created = 0;
-        await using var cluster = await TestCluster.StartAsync(1);
         using var stranger = new Stranger();
-        var node = cluster.Node(1).Tikv.Address;
+        var node = shared.Cluster.Node(1).Tikv.Address;
         _ways[way](stranger, node);
         await stranger.IdentifyAsync(node, "/user/tikv");
         Assert.Equal(0, _created);

@@ -4,6 +4,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Stores are destroyed for good, and with them the majority of some regions.</summary>
+[Trait("Tier", "Full")]
 public sealed class LostMajorityTests
 {
     private const string Config = "tikv.pd { initial-stores = 3, store-disconnect-time = 3s }";

@@ -14,6 +14,7 @@ using TsoResponse = TiKvActors.Protocol.Pdpb.TsoResponse;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Stores with many regions, whose work must not keep other regions and PD from serving.</summary>
+[Trait("Tier", "Full")]
 public sealed class ManyRegionsTests(ITestOutputHelper output)
 {
     private const int IdleRegions = 10_000;

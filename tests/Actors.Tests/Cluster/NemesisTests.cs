@@ -9,6 +9,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// Random faults and administrative operations under load. Counters are raised by compare-and-swap, so each acknowledged swap must show
 /// exactly once, and an unknown one at most once.
 /// </summary>
+[Trait("Tier", "Full")]
 public sealed class NemesisTests
 {
     private const int Counters = 6;

@@ -37,6 +37,7 @@ public sealed class OverloadTests
         """;
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Overloaded_node_answers_every_request_and_tells_refused_clients_to_back_off(bool routed)
@@ -98,6 +99,7 @@ public sealed class OverloadTests
 
     /// <summary>A fail point blocks the applier of the leader's store, like a disk that hangs for a moment.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Leader_bounds_its_pending_writes_while_nothing_is_applied()
     {
         await using var cluster = await TestCluster.StartAsync(3, Config);
@@ -132,6 +134,7 @@ public sealed class OverloadTests
 
     /// <summary>Hundreds of callers repeat refused requests without a pause. The managed heap must not grow over many thousands of requests.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Memory_does_not_grow_under_lasting_overload()
     {
         const int Callers = 300;

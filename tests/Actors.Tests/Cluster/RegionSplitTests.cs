@@ -15,6 +15,7 @@ public sealed class RegionSplitTests
     private const string Config = "tikv.region.split-size = 4 MiB";
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task Region_that_grows_as_fast_as_it_can_never_exceeds_one_and_a_half_times_the_split_size(bool isSequential)
@@ -64,6 +65,7 @@ public sealed class RegionSplitTests
 
     /// <summary>Only <c>hot-read</c> runs, so it is the load that moves a leader, not the number of leaders.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Zipfian_hot_spot_is_split_where_the_reads_are_and_spread_over_the_stores()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.region.split-qps = 50, tikv.pd.schedulers = [hot-read]");
@@ -88,6 +90,7 @@ public sealed class RegionSplitTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Region_whose_scans_take_long_is_split()
     {
         await using var cluster = await TestCluster.StartAsync(1, "tikv.region.split-scan-time = 1ms");
@@ -104,6 +107,7 @@ public sealed class RegionSplitTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Pd_learns_the_size_and_load_of_a_store()
     {
         await using var cluster = await TestCluster.StartAsync(1);

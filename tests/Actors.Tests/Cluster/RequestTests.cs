@@ -8,16 +8,14 @@ using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>All tests share one cluster: none of them stops a node.</summary>
-public sealed class RequestTests : IAsyncLifetime
+/// <summary>Sends raw requests by actor messages to a cluster of three nodes.</summary>
+[Collection(nameof(ThreeNodes))]
+public sealed class RequestTests(ThreeNodes shared)
 {
-    private TestCluster _cluster = null!;
+    private readonly TestCluster _cluster = shared.Cluster;
+    private readonly string _prefix = shared.NewPrefix();
 
     private TestClient Client => _cluster.Client;
-
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync();
-
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
     [Fact]
     public async Task Error_of_an_invalid_request_names_the_input_and_the_limit()
@@ -25,32 +23,32 @@ public sealed class RequestTests : IAsyncLifetime
         Assert.Contains("empty", (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key("") })).Error);
         Assert.Contains("8192", (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key(new string('k', 8193)) })).Error);
         var large =
-            await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key("k"), Value = ByteString.CopyFrom(new byte[8 << 20]) });
+            await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Value = ByteString.CopyFrom(new byte[8 << 20]) });
         Assert.Contains("8388609", large.Error);
         Assert.Contains("8388608", large.Error);
         Assert.Contains("invalid key mode", (await Ask<RawGetResponse>(new RawGetRequest { Key = ByteString.CopyFromUtf8("k") })).Error);
-        Assert.Contains("nosuch", (await Ask<RawGetResponse>(new RawGetRequest { Key = TestClient.Key("k"), Cf = "nosuch" })).Error);
+        Assert.Contains("nosuch", (await Ask<RawGetResponse>(new RawGetRequest { Key = Key("k"), Cf = "nosuch" })).Error);
         Assert.Contains("inverted range", (await Ask<RawDeleteRangeResponse>(
-            new RawDeleteRangeRequest { StartKey = TestClient.Key("b"), EndKey = TestClient.Key("a") })).Error);
+            new RawDeleteRangeRequest { StartKey = Key("b"), EndKey = Key("a") })).Error);
         Assert.Contains("limit 0", (await Ask<RawScanResponse>(
-            new RawScanRequest { StartKey = TestClient.Key("b"), EndKey = TestClient.Key("c") })).Kvs[0].Error.Abort);
+            new RawScanRequest { StartKey = Key("b"), EndKey = Key("c") })).Kvs[0].Error.Abort);
         Assert.Contains(
-            "100 years", (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key("k"), Ttl = ulong.MaxValue })).Error);
+            "100 years", (await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Ttl = ulong.MaxValue })).Error);
         Assert.Contains("3 TTLs for 2 pairs", (await Ask<RawBatchPutResponse>(new RawBatchPutRequest
         {
-            Pairs = { new KvPair { Key = TestClient.Key("a") }, new KvPair { Key = TestClient.Key("b") } },
+            Pairs = { new KvPair { Key = Key("a") }, new KvPair { Key = Key("b") } },
             Ttls = { 1, 2, 3 },
         })).Error);
-        var v1 = new RawGetRequest { Key = TestClient.Key("k"), Context = new Context { ApiVersion = APIVersion.V1 } };
+        var v1 = new RawGetRequest { Key = Key("k"), Context = new Context { ApiVersion = APIVersion.V1 } };
         Assert.Contains("API mode v1", (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), v1))!.Error);
-        var foreign = new RawGetRequest { Key = TestClient.Key("k"), Context = new Context { ApiVersion = APIVersion.V2, ClusterId = 1 } };
+        var foreign = new RawGetRequest { Key = Key("k"), Context = new Context { ApiVersion = APIVersion.V2, ClusterId = 1 } };
         Assert.Contains("mismatch cluster id", (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), foreign))!.Error);
     }
 
     [Fact]
     public async Task Request_with_a_wrong_context_gets_the_matching_region_error()
     {
-        var leader = await _cluster.LeaderOfAsync("a");
+        var leader = await _cluster.LeaderOfAsync(Own("a"));
         var right = new Context
         {
             ApiVersion = APIVersion.V2,
@@ -77,31 +75,31 @@ public sealed class RequestTests : IAsyncLifetime
             var context = right.Clone();
             change(context);
             return (await Client.AskAsync<RawPutResponse>(
-                node, new RawPutRequest { Context = context, Key = TestClient.Key("a"), Value = ByteString.CopyFromUtf8("1") }))!;
+                node, new RawPutRequest { Context = context, Key = Key("a"), Value = ByteString.CopyFromUtf8("1") }))!;
         }
     }
 
     [Fact]
     public async Task Batches_scans_and_range_deletes_span_regions()
     {
-        await Client.SplitAsync("m");
+        await Client.SplitAsync(Own("m"));
         var keys = "abcdefghijklmnopqrstuvwxyz".Select(c => $"{c}").ToList();
         await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest
         {
-            Pairs = { keys.Select(k => new KvPair { Key = TestClient.Key(k), Value = ByteString.CopyFromUtf8(k + k) }) }
+            Pairs = { keys.Select(k => new KvPair { Key = Key(k), Value = ByteString.CopyFromUtf8(k + k) }) }
         });
 
         var gets = await Client.SendAsync<RawBatchGetResponse>(
-            () => new RawBatchGetRequest { Keys = { keys.Append("nothing").Select(TestClient.Key) } });
+            () => new RawBatchGetRequest { Keys = { keys.Append("nothing").Select(Key) } });
         Assert.Equal(keys.Select(k => k + k), gets.Pairs.Select(p => p.Value.ToStringUtf8()).Order());
 
         var scan = await Client.SendAsync<RawScanResponse>(
-            () => new RawScanRequest { StartKey = TestClient.Key("k"), EndKey = TestClient.Key("p"), Limit = 100 });
+            () => new RawScanRequest { StartKey = Key("k"), EndKey = Key("p"), Limit = 100 });
         Assert.Equal(["k", "l", "m", "n", "o"], Names(scan));
         var reverse = await Client.SendAsync<RawScanResponse>(() => new RawScanRequest
         {
-            StartKey = TestClient.Key("p"),
-            EndKey = TestClient.Key("k"),
+            StartKey = Key("p"),
+            EndKey = Key("k"),
             Limit = 4,
             Reverse = true,
             KeyOnly = true
@@ -109,20 +107,20 @@ public sealed class RequestTests : IAsyncLifetime
         Assert.Equal(["o", "n", "m", "l"], Names(reverse));
         Assert.All(reverse.Kvs, p => Assert.True(p.Value.IsEmpty));
 
-        var all = new Protocol.Kvrpcpb.KeyRange { StartKey = TestClient.Key("a"), EndKey = TestClient.Key("zz") };
+        var all = new Protocol.Kvrpcpb.KeyRange { StartKey = Key("a"), EndKey = Key("zz") };
         var sum = await Client.SendAsync<RawChecksumResponse>(() => new RawChecksumRequest { Ranges = { all } });
         Assert.Equal(26ul, sum.TotalKvs);
-        Assert.Equal((ulong)(26 * (4 + 1 + 2)), sum.TotalBytes);
+        Assert.Equal((ulong)(26 * (4 + _prefix.Length + 1 + 2)), sum.TotalBytes);
 
         await Client.SendAsync<RawDeleteRangeResponse>(
-            () => new RawDeleteRangeRequest { StartKey = TestClient.Key("c"), EndKey = TestClient.Key("y") });
+            () => new RawDeleteRangeRequest { StartKey = Key("c"), EndKey = Key("y") });
         var left = await Client.SendAsync<RawScanResponse>(
-            () => new RawScanRequest { StartKey = TestClient.Key("a"), EndKey = TestClient.Key("zz"), Limit = 100 });
+            () => new RawScanRequest { StartKey = Key("a"), EndKey = Key("zz"), Limit = 100 });
         Assert.Equal(["a", "b", "y", "z"], Names(left));
         await Client.SendAsync<RawBatchDeleteResponse>(
-            () => new RawBatchDeleteRequest { Keys = { TestClient.Key("a"), TestClient.Key("z") } });
-        Assert.Null(await Client.GetAsync("z"));
-        Assert.Equal("bb", await Client.GetAsync("b"));
+            () => new RawBatchDeleteRequest { Keys = { Key("a"), Key("z") } });
+        Assert.Null(await Client.GetAsync(Own("z")));
+        Assert.Equal("bb", await Client.GetAsync(Own("b")));
         await _cluster.AllReplicasAreEqualAsync();
     }
 
@@ -132,16 +130,16 @@ public sealed class RequestTests : IAsyncLifetime
         await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest
         {
             Pairs = { Enumerable.Range(0, 30)
-                .Select(i => new KvPair { Key = TestClient.Key($"k{i:00}"), Value = ByteString.CopyFrom(new byte[10_000]) }) },
+                .Select(i => new KvPair { Key = Key($"k{i:00}"), Value = ByteString.CopyFrom(new byte[10_000]) }) },
         });
         var names = new List<string>();
-        var start = TestClient.Key("k");
+        var start = Key("k");
         var pages = 0;
         while (!start.IsEmpty)
         {
             var from = start;
             var page = (await Client.AskAsync<RawScanResponse>(
-                _cluster.Node(2), new RawScanRequest { StartKey = from, EndKey = TestClient.Key("l"), Limit = 100 }))!;
+                _cluster.Node(2), new RawScanRequest { StartKey = from, EndKey = Key("l"), Limit = 100 }))!;
             Assert.Null(page.RegionError);
             Assert.True(page.CalculateSize() < 128_000);
             names.AddRange(Names(page));
@@ -151,16 +149,16 @@ public sealed class RequestTests : IAsyncLifetime
 
         Assert.Equal(Enumerable.Range(0, 30).Select(i => $"k{i:00}"), names);
         Assert.True(pages >= 3);
-        await Client.PutAsync("large", new string('x', 200_000));
-        var get = await Client.AskAsync<RawGetResponse>(_cluster.Node(2), new RawGetRequest { Key = TestClient.Key("large") });
+        await Client.PutAsync(Own("large"), new string('x', 200_000));
+        var get = await Client.AskAsync<RawGetResponse>(_cluster.Node(2), new RawGetRequest { Key = Key("large") });
         Assert.Contains("max_response_bytes", get!.Error);
-        Assert.Equal(200_000, (await Client.GetAsync("large"))!.Length);
+        Assert.Equal(200_000, (await Client.GetAsync(Own("large")))!.Length);
     }
 
     [Fact]
     public async Task Batch_commands_are_each_answered_once_under_their_request_id()
     {
-        var leader = await _cluster.LeaderOfAsync("a");
+        var leader = await _cluster.LeaderOfAsync(Own("a"));
         var context = new Context
         {
             ApiVersion = APIVersion.V2,
@@ -178,7 +176,7 @@ public sealed class RequestTests : IAsyncLifetime
                 // A request type that this program does not know.
                 5 => new BatchCommandsRequest.Types.Request(),
                 _ => BatchCommandsCases.ToRequest(
-                    new RawPutRequest { Context = context, Key = TestClient.Key($"b{id}"), Value = ByteString.CopyFromUtf8("1") }),
+                    new RawPutRequest { Context = context, Key = Key($"b{id}"), Value = ByteString.CopyFromUtf8("1") }),
             });
         }
 
@@ -213,32 +211,32 @@ public sealed class RequestTests : IAsyncLifetime
         for (var round = 0; round < 5; round++)
         {
             var before = round == 0 ? null : $"{round - 1}";
-            var results = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => Client.CompareAndSwapAsync("counter", before, $"{round}")));
+            var results = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => Client.CompareAndSwapAsync(Own("counter"), before, $"{round}")));
             Assert.Equal(1, results.Count(r => r is true));
         }
 
-        Assert.Equal("4", await Client.GetAsync("counter"));
+        Assert.Equal("4", await Client.GetAsync(Own("counter")));
     }
 
     [Fact]
     public async Task Key_with_a_TTL_reports_it_and_disappears_from_all_reads_when_it_expires()
     {
-        await Client.PutAsync("short", "1", ttl: 1);
-        await Client.PutAsync("long", "2", ttl: 1000);
-        await Client.PutAsync("ever", "3");
-        var ttl = await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = TestClient.Key("long") });
+        await Client.PutAsync(Own("short"), "1", ttl: 1);
+        await Client.PutAsync(Own("long"), "2", ttl: 1000);
+        await Client.PutAsync(Own("ever"), "3");
+        var ttl = await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("long") });
         Assert.InRange(ttl.Ttl, 900ul, 1000ul);
         Assert.Equal(
-            0ul, (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = TestClient.Key("ever") })).Ttl);
-        await Eventually.TrueAsync(async () => await Client.GetAsync("short") is null, "the key has expired");
+            0ul, (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("ever") })).Ttl);
+        await Eventually.TrueAsync(async () => await Client.GetAsync(Own("short")) is null, "the key has expired");
         Assert.True(
-            (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = TestClient.Key("short") })).NotFound);
+            (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("short") })).NotFound);
         var scan = await Client.SendAsync<RawScanResponse>(
-            () => new RawScanRequest { StartKey = TestClient.Key("long"), EndKey = TestClient.Key("zz"), Limit = 10 });
+            () => new RawScanRequest { StartKey = Key("long"), EndKey = Key("zz"), Limit = 10 });
         Assert.Equal(["long"], Names(scan));
         // An expired value counts as absent.
-        Assert.Equal(true, await Client.CompareAndSwapAsync("short", null, "again"));
-        Assert.Equal("again", await Client.GetAsync("short"));
+        Assert.Equal(true, await Client.CompareAndSwapAsync(Own("short"), null, "again"));
+        Assert.Equal("again", await Client.GetAsync(Own("short")));
     }
 
     private sealed class Collector(ChannelWriter<object> messages) : UntypedActor
@@ -249,5 +247,9 @@ public sealed class RequestTests : IAsyncLifetime
     private async Task<T> Ask<T>(IRegionRequest request)
         where T : class, IRegionResponse => (await Client.AskAsync<T>(request))!;
 
-    private static List<string> Names(RawScanResponse scan) => [.. scan.Kvs.Select(p => p.Key.ToStringUtf8()[4..])];
+    private string Own(string key) => _prefix + key;
+
+    private ByteString Key(string key) => TestClient.Key(Own(key));
+
+    private List<string> Names(RawScanResponse scan) => [.. scan.Kvs.Select(p => p.Key.ToStringUtf8()[Key("").Length..])];
 }

@@ -9,6 +9,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// Tests that Akka.Remote connects nodes again after a restart. With <c>use-passive-connections</c>, after about one restart in fifty, two nodes never
 /// received each other's messages again (docs/internals/adr/0008-akka-net.md).
 /// </summary>
+[Trait("Tier", "Full")]
 public sealed class RestartedNodeTests
 {
     private const int Restarts = 40;

@@ -33,6 +33,7 @@ public sealed class SchedulingTests
 
     /// <summary>A probe that is dated one second back looks like a slow round trip.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Slow_round_trips_to_another_store_raise_the_slow_score()
     {
         await using var cluster = await TestCluster.StartAsync(2);
@@ -48,6 +49,7 @@ public sealed class SchedulingTests
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task Snapshot_is_no_faster_than_its_sender_and_its_receiver_allow(bool limitsSender)
@@ -68,6 +70,7 @@ public sealed class SchedulingTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Store_that_is_down_for_too_long_is_replaced_without_an_administrator()
     {
         await using var cluster = await TestCluster.StartAsync(4, "tikv.pd { store-disconnect-time = 3s, max-store-down-time = 5s }", later: 1);

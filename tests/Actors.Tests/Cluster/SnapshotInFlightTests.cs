@@ -7,6 +7,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// Regions that change while one of their replicas receives a snapshot. A fail point holds up the snapshot for as long as a test needs.
 /// <see cref="CrashDuringSnapshotTests"/> has the crashes during a snapshot: of the sender at chunk-read, and of the receiver from chunk-staged on.
 /// </summary>
+[Trait("Tier", "Full")]
 public sealed class SnapshotInFlightTests
 {
     public static TheoryData<string> Places => [

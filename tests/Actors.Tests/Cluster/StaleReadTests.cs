@@ -1,3 +1,4 @@
+using System.Text;
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Client;
@@ -10,27 +11,20 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Replica reads and stale reads, which followers answer, too, on a real cluster.</summary>
-public sealed class StaleReadTests : IAsyncLifetime
+public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixture<StaleReadTests.OneRegion>, IAsyncLifetime
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly TxnKeySpace Keys = new(APIVersion.V2, KeyspaceId.Default);
 
-    private TestCluster _cluster = null!;
+    private readonly TestCluster _cluster = shared.Cluster;
+    private readonly byte[] _key = Encoding.UTF8.GetBytes(shared.NewPrefix() + "k");
     private TikvClient _tikv = null!;
 
     private TransactionApi Transactions => _tikv.Transactions;
 
-    public async Task InitializeAsync()
-    {
-        _cluster = await TestCluster.StartAsync(config: "tikv.store.safe-ts-interval = 50ms");
-        _tikv = await ActorClient.ConnectAsync($"127.0.0.1:{_cluster.Node(1).Port}");
-    }
+    public async Task InitializeAsync() => _tikv = await ActorClient.ConnectAsync($"127.0.0.1:{_cluster.Node(1).Port}");
 
-    public async Task DisposeAsync()
-    {
-        await _tikv.DisposeAsync();
-        await _cluster.DisposeAsync();
-    }
+    public async Task DisposeAsync() => await _tikv.DisposeAsync();
 
     [Fact]
     public async Task Lagging_follower_answers_a_replica_read_only_after_it_has_applied_the_commit()
@@ -47,6 +41,7 @@ public sealed class StaleReadTests : IAsyncLifetime
         foreach (var node in _cluster.Nodes.Where(n => n != behind))
             Assert.Equal("new", (await ReadAsync(node, timestamp, c => c.ReplicaRead = true)).Value.ToStringUtf8());
         Assert.False(waiting.IsCompleted);
+        behind.Tikv.FailPoints.Clear(StoreFailPoints.BeforeApplierWrite);
         goesOn.Set();
         Assert.Equal("new", (await waiting).Value.ToStringUtf8());
     }
@@ -116,7 +111,7 @@ public sealed class StaleReadTests : IAsyncLifetime
     public async Task Lock_holds_back_the_safe_timestamp()
     {
         var start = (await Transactions.SnapshotAsync()).Timestamp;
-        var key = Keys.ToRequestKey("k"u8);
+        var key = Keys.ToRequestKey(_key);
         var mutation = new Mutation { Op = Op.Put, Key = key, Value = ByteString.CopyFromUtf8("v") };
         Assert.Empty((await AskLeaderAsync<PrewriteResponse>(
             new PrewriteRequest { StartVersion = start, PrimaryLock = key, LockTtl = 60_000, Mutations = { mutation } })).Errors);
@@ -134,7 +129,7 @@ public sealed class StaleReadTests : IAsyncLifetime
     }
 
     private Task PutAsync(string value, bool pessimistic = false) => Transactions.RunAsync(
-        t => t.PutAsync("k"u8.ToArray(), System.Text.Encoding.UTF8.GetBytes(value)), new TransactionOptions { Pessimistic = pessimistic });
+        t => t.PutAsync(_key, Encoding.UTF8.GetBytes(value)), new TransactionOptions { Pessimistic = pessimistic });
 
     private async Task<bool> AllAsync(Func<PeerStatus, bool> has)
     {
@@ -154,7 +149,7 @@ public sealed class StaleReadTests : IAsyncLifetime
         await AskAsync<T>((await _cluster.LeaderOfAsync("a")).Node, request, _ => { });
 
     private Task<GetResponse> ReadAsync(TestNode node, ulong timestamp, Action<Context> how) =>
-        AskAsync<GetResponse>(node, new GetRequest { Key = Keys.ToRequestKey("k"u8), Version = timestamp }, how);
+        AskAsync<GetResponse>(node, new GetRequest { Key = Keys.ToRequestKey(_key), Version = timestamp }, how);
 
     private async Task<T> AskAsync<T>(TestNode node, IRegionRequest request, Action<Context> how)
     {
@@ -163,4 +158,7 @@ public sealed class StaleReadTests : IAsyncLifetime
         how(request.Context);
         return await _cluster.Client.Selection(node, "kv").Ask<T>(request, Patience);
     }
+
+    /// <summary>A cluster whose only region is never split, so that the safe timestamp of a store is that of the region.</summary>
+    public sealed class OneRegion() : SharedCluster(3, "tikv.store.safe-ts-interval = 50ms");
 }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Configuration;
+using Google.Protobuf;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Regions.Peers;
@@ -59,10 +60,12 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
-    /// <summary>Waits until a peer leads the region of a key, and returns that peer's status and its node.</summary>
-    public Task<Leadership> LeaderOfAsync(string key) => Eventually.NotNullAsync(async () =>
+    /// <summary>Waits until a peer leads the region of a raw key, and returns that peer's status and its node.</summary>
+    public Task<Leadership> LeaderOfAsync(string key) => LeaderOfAsync(TestClient.RegionKey(key));
+
+    /// <summary>Waits until a peer leads the region of a region key, and returns that peer's status and its node.</summary>
+    public Task<Leadership> LeaderOfAsync(ByteString regionKey) => Eventually.NotNullAsync(async () =>
     {
-        var regionKey = TestClient.RegionKey(key);
         Leadership? leader = null;
         foreach (var node in Running)
         {
@@ -75,7 +78,7 @@ internal sealed class TestCluster : IAsyncDisposable
         }
 
         return leader;
-    }, $"a peer leads the region of \"{key}\"");
+    }, $"a peer leads the region of {KeyText.Brief(regionKey.Span)}");
 
     /// <summary>Waits until all running nodes have the same regions, at the same applied index, with the same bytes.</summary>
     public async Task AllReplicasAreEqualAsync()

@@ -13,16 +13,16 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// Sends the messages of transactions directly to the region's leader, as TiKV's clients do. The keys are those of API V1, in a cluster that also has keys
 /// of V2.
 /// </summary>
-public sealed class TransactionTests : IAsyncLifetime
+[Collection(nameof(ThreeNodes))]
+public sealed class TransactionTests(ThreeNodes shared)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    private TestCluster _cluster = null!;
+    private readonly string _prefix = shared.NewPrefix();
+    private TestCluster _cluster = shared.Cluster;
 
-    public async Task InitializeAsync() =>
-        _cluster = await TestCluster.StartAsync(config: "tikv.region.max-lock-wait = 30s");
-
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+    /// <summary>A key of the region that has this test's keys.</summary>
+    private ByteString RegionKey => RegionKeys.FromTxnKey(Key("a"));
 
     [Fact]
     public async Task Reader_meets_a_lock_before_the_commit_and_sees_the_value_after_it()
@@ -56,6 +56,7 @@ public sealed class TransactionTests : IAsyncLifetime
     [Fact]
     public async Task Commits_are_visible_at_once_after_a_read_with_a_timestamp_ahead_of_PD()
     {
+        await using var cluster = await UseOwnClusterAsync();
         await using var tikv = await ActorClient.ConnectAsync(string.Join(',', _cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")));
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
@@ -103,7 +104,7 @@ public sealed class TransactionTests : IAsyncLifetime
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync("a")).Status.WaitsForLocks.Count == 1, "the second one waits");
+        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
         await CommitPessimisticAsync(first, "k");
         // The key has changed since the second transaction asked for its lock.
         Assert.Equal(first, Assert.Single((await waiting).Errors).Conflict.ConflictTs);
@@ -116,7 +117,7 @@ public sealed class TransactionTests : IAsyncLifetime
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync("a")).Status.WaitsForLocks.Count == 1, "the second one waits");
+        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
         await UnlockAsync(first, "k");
         var conflict = Assert.Single((await waiting).Errors).Conflict;
         Assert.Equal((first, 0ul, Reason.PessimisticRetry), (conflict.ConflictTs, conflict.ConflictCommitTs, conflict.Reason));
@@ -129,12 +130,12 @@ public sealed class TransactionTests : IAsyncLifetime
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "k")).Errors);
         Assert.Empty((await LockAsync(first, "other")).Errors);
-        Assert.False(HasLockRow((await _cluster.LeaderOfAsync("a")).Node, "k"));
+        Assert.False(HasLockRow((await _cluster.LeaderOfAsync(RegionKey)).Node, "k"));
         Assert.Equal(first, Assert.Single((await LockAsync(second, "k", waitMs: -1)).Errors).Locked.LockVersion);
-        var scan = await AskAsync<ScanLockResponse>(new ScanLockRequest { MaxVersion = second });
-        Assert.Equal(["k", "other"], scan.Locks.Select(l => l.Key.ToStringUtf8()));
+        var scan = await AskAsync<ScanLockResponse>(new ScanLockRequest { StartKey = Key(""), MaxVersion = second });
+        Assert.Equal([Key("k"), Key("other")], scan.Locks.Select(l => l.Key));
 
-        var leader = (await _cluster.MoveLeadershipAsync("a")).Node;
+        var leader = (await _cluster.MoveLeadershipAsync(RegionKey)).Node;
         await Eventually.TrueAsync(() => HasLockRow(leader, "k") && HasLockRow(leader, "other"), "the new leader has the locks");
         Assert.Equal(first, Assert.Single((await LockAsync(second, "k", waitMs: -1)).Errors).Locked.LockVersion);
         await CommitPessimisticAsync(first, "k");
@@ -145,7 +146,8 @@ public sealed class TransactionTests : IAsyncLifetime
     [Fact]
     public async Task Transaction_that_lost_a_lock_with_its_leader_fails_if_the_key_was_written_since()
     {
-        var mortal = (await _cluster.MoveLeadershipAsync("a", _cluster.Node(2))).Node;
+        await using var cluster = await UseOwnClusterAsync();
+        var mortal = (await _cluster.MoveLeadershipAsync(RegionKey, _cluster.Node(2))).Node;
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "written")).Errors);
         Assert.Empty((await LockAsync(first, "untouched")).Errors);
@@ -162,7 +164,7 @@ public sealed class TransactionTests : IAsyncLifetime
         var start = await TimestampAsync();
         Assert.Empty((await LockAsync(start, "k")).Errors);
         Assert.Empty((await LockAsync(start, "other")).Errors);
-        var leader = (await _cluster.LeaderOfAsync("a")).Node;
+        var leader = (await _cluster.LeaderOfAsync(RegionKey)).Node;
         Assert.Equal(2, (await AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { Key("l") } })).Regions.Count);
         Assert.True(HasLockRow(leader, "k") && HasLockRow(leader, "other"));
     }
@@ -170,14 +172,17 @@ public sealed class TransactionTests : IAsyncLifetime
     [Fact]
     public async Task Locks_are_replicated_when_there_is_no_memory_for_them()
     {
-        await _cluster.DisposeAsync();
-        _cluster = await TestCluster.StartAsync(1, "tikv.region.max-lock-memory = 0");
+        await using var cluster = await UseOwnClusterAsync(1, "tikv.region.max-lock-memory = 0");
         Assert.Empty((await LockAsync(await TimestampAsync(), "k")).Errors);
         // The response is sent when the lock is committed in the log, and may come before the lock is applied.
         await Eventually.TrueAsync(() => HasLockRow(_cluster.Node(1), "k"), "the lock is applied");
     }
 
-    private static bool HasLockRow(TestNode node, string key)
+    /// <summary>Switches from the shared cluster to a new one, which the caller disposes.</summary>
+    private async Task<TestCluster> UseOwnClusterAsync(int nodes = 3, string config = "") =>
+        _cluster = await TestCluster.StartAsync(nodes, config);
+
+    private bool HasLockRow(TestNode node, string key)
     {
         using var snapshot = node.Tikv.Engines!.Data.NewSnapshot();
         return snapshot.Get(ColumnFamily.Lock, RegionKeys.FromTxnKey(Key(key)).Span) is not null;
@@ -193,7 +198,7 @@ public sealed class TransactionTests : IAsyncLifetime
         var prepare = new PrepareFlashbackToVersionRequest { StartKey = Key("a"), EndKey = Key("b"), StartTs = start, Version = version };
         Assert.Empty((await AskAsync<PrepareFlashbackToVersionResponse>(prepare)).Error);
 
-        await _cluster.MoveLeadershipAsync("a");
+        await _cluster.MoveLeadershipAsync(RegionKey);
         var refused = await TryAsync<PrewriteResponse>(new PrewriteRequest
         {
             Mutations = { Put("a", "late") },
@@ -240,7 +245,7 @@ public sealed class TransactionTests : IAsyncLifetime
         Assert.Empty((await LockAsync(first, "a")).Errors);
         Assert.Empty((await LockAsync(second, "b")).Errors);
         var waits = LockAsync(first, "b", waitMs: 20_000);
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync("a")).Status.WaitsForLocks.Count == 1, "the first one waits");
+        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the first one waits");
         var refused = Assert.Single((await LockAsync(second, "a", waitMs: 20_000)).Errors).Deadlock;
         Assert.Equal(first, refused.LockTs);
         Assert.Equal([(first, second), (second, first)], refused.WaitChain.Select(w => (w.Txn, w.WaitForTxn)));
@@ -255,7 +260,7 @@ public sealed class TransactionTests : IAsyncLifetime
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "a")).Errors);
         var waits = LockAsync(second, "a", waitMs: 20_000);
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync("a")).Status.WaitsForLocks.Count == 1, "the second one waits");
+        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
         await UnlockAsync(second, "a");
         await UnlockAsync(first, "a");
         Assert.Equal(first, Assert.Single((await waits).Errors).Locked.LockVersion);
@@ -322,7 +327,7 @@ public sealed class TransactionTests : IAsyncLifetime
     private async Task<T> TryAsync<T>(IRegionRequest request)
         where T : class, IRegionResponse
     {
-        var leader = await _cluster.LeaderOfAsync("a");
+        var leader = await _cluster.LeaderOfAsync(RegionKey);
         request.Context = new Context
         {
             ApiVersion = APIVersion.V1,
@@ -342,7 +347,7 @@ public sealed class TransactionTests : IAsyncLifetime
         return (ulong)TimestampLayout.Compose(issued.Physical, issued.Logical);
     }
 
-    private static Mutation Put(string key, string value) => new() { Op = Op.Put, Key = Key(key), Value = ByteString.CopyFromUtf8(value) };
+    private Mutation Put(string key, string value) => new() { Op = Op.Put, Key = Key(key), Value = ByteString.CopyFromUtf8(value) };
 
-    private static ByteString Key(string key) => ByteString.CopyFromUtf8(key);
+    private ByteString Key(string key) => ByteString.CopyFromUtf8(_prefix + key);
 }

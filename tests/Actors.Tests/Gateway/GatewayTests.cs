@@ -9,15 +9,13 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Actors.Tests.Gateway;
 
 /// <summary>Tests the gateway on one node: nothing here depends on replication.</summary>
-public sealed class GatewayTests : IAsyncLifetime
+[Collection(nameof(OneNode))]
+public sealed class GatewayTests(OneNode shared)
 {
-    private TestCluster _cluster = null!;
+    private readonly TestCluster _cluster = shared.Cluster;
+    private readonly string _prefix = shared.NewPrefix();
 
     private TestClient Client => _cluster.Client;
-
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1);
-
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
     [Fact]
     public async Task Routed_request_counts_once_against_the_request_limit()
@@ -28,7 +26,7 @@ public sealed class GatewayTests : IAsyncLifetime
         for (var i = 0; i < 3; i++)
         {
             var put = await cluster.Client.AskAsync<RawPutResponse>(
-                new RawPutRequest { Key = TestClient.Key("a"), Value = ByteString.CopyFromUtf8("1") });
+                new RawPutRequest { Key = Key("a"), Value = ByteString.CopyFromUtf8("1") });
             Assert.Null(put!.RegionError);
         }
     }
@@ -73,8 +71,8 @@ public sealed class GatewayTests : IAsyncLifetime
     [Fact]
     public async Task Deletion_of_an_empty_range_succeeds_where_a_region_begins()
     {
-        await Client.SplitAsync("m");
-        var bound = TestClient.Key("m");
+        await Client.SplitAsync(Own("m"));
+        var bound = Key("m");
         var response = await Client.AskAsync<RawDeleteRangeResponse>(new RawDeleteRangeRequest { StartKey = bound, EndKey = bound });
         Assert.Equal(new RawDeleteRangeResponse(), response);
     }
@@ -87,10 +85,10 @@ public sealed class GatewayTests : IAsyncLifetime
 #pragma warning restore CS0612
         foreach (var key in new[] { "a", "b" })
             Assert.InRange(
-                (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = TestClient.Key(key) })).Ttl, 900ul,
+                (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key(key) })).Ttl, 900ul,
                 1000ul);
 
-        static KvPair Pair(string key) => new() { Key = TestClient.Key(key), Value = ByteString.CopyFromUtf8(key) };
+        KvPair Pair(string key) => new() { Key = Key(key), Value = ByteString.CopyFromUtf8(key) };
     }
 
     [Theory]
@@ -99,12 +97,12 @@ public sealed class GatewayTests : IAsyncLifetime
     public async Task Batch_get_over_the_response_limit_returns_what_fits_and_names_the_remaining_keys(bool split)
     {
         if (split)
-            await Client.SplitAsync("k06");
+            await Client.SplitAsync(Own("k06"));
         var keys = await FillAsync(30);
         // The last value is smaller than the error that replaces it if it does not fit. To make room for that error, earlier values are replaced by errors.
-        await Client.PutAsync("z", "1");
+        await Client.PutAsync(Own("z"), "1");
         var found = new HashSet<ByteString>();
-        var left = keys.Append(TestClient.Key("z")).ToList();
+        var left = keys.Append(Key("z")).ToList();
         while (left.Count > 0)
         {
             var response = (await Client.AskAsync<RawBatchGetResponse>(_cluster.Node(1), new RawBatchGetRequest { Keys = { left } }))!;
@@ -129,11 +127,11 @@ public sealed class GatewayTests : IAsyncLifetime
     [InlineData(true, 2996, 21_600)]
     public async Task Scan_over_regions_stops_at_the_response_limit_with_a_key_to_resume_from(bool reverse, int keyBytes, int valueBytes)
     {
-        await Client.SplitAsync("k06");
-        await Client.SplitAsync("k15");
+        await Client.SplitAsync(Own("k06"));
+        await Client.SplitAsync(Own("k15"));
         var keys = await FillAsync(30, keyBytes, valueBytes);
         var names = new List<ByteString>();
-        var (start, end) = reverse ? (TestClient.Key("l"), TestClient.Key("k")) : (TestClient.Key("k"), TestClient.Key("l"));
+        var (start, end) = reverse ? (Key("l"), Key("k")) : (Key("k"), Key("l"));
         while (!start.IsEmpty)
         {
             var page = (await Client.AskAsync<RawScanResponse>(
@@ -157,13 +155,13 @@ public sealed class GatewayTests : IAsyncLifetime
         using (var batch = data.NewBatch())
         {
             // The value is corrupt, because it ends with invalid flags.
-            batch.Put(ColumnFamily.Default, TestClient.RegionKey("bad").Span, [0xFF]);
+            batch.Put(ColumnFamily.Default, TestClient.RegionKey(Own("bad")).Span, [0xFF]);
             data.Write(batch);
         }
 
         var peers = _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet();
-        var key = TestClient.Key("bad");
-        var (start, end) = (TestClient.Key("a"), TestClient.Key("z"));
+        var key = Key("bad");
+        var (start, end) = (Key("a"), Key("z"));
         Told(await Client.SendAsync<RawGetResponse>(() => new RawGetRequest { Key = key }), r => r.Error);
         Told(await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = key }), r => r.Error);
         Told(await Client.SendAsync<RawCASResponse>(() => new RawCASRequest { Key = key, PreviousNotExist = true }), r => r.Error);
@@ -177,8 +175,8 @@ public sealed class GatewayTests : IAsyncLifetime
             r => r.Kvs[0].Error.Abort);
         Told(await Client.SendAsync<RawChecksumResponse>(() => new RawChecksumRequest { Ranges = { range } }), r => r.Error);
         // The failed compare-and-swap does not block later writes of the key.
-        await Client.PutAsync("bad", "good");
-        Assert.Equal("good", await Client.GetAsync("bad"));
+        await Client.PutAsync(Own("bad"), "good");
+        Assert.Equal("good", await Client.GetAsync(Own("bad")));
         // The row is the same on every store, so a peer that stopped because of it could not be replaced by another one.
         Assert.Superset(peers, _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet());
 
@@ -231,11 +229,15 @@ public sealed class GatewayTests : IAsyncLifetime
         }
     }
 
+    private string Own(string key) => _prefix + key;
+
+    private ByteString Key(string key) => TestClient.Key(Own(key));
+
     private static ByteString TxnKey(byte key) => ByteString.CopyFrom((byte)'x', 0, 0, 0, key);
 
     private async Task<List<ByteString>> FillAsync(int count, int keyBytes = 3, int valueBytes = 10_000)
     {
-        var keys = Enumerable.Range(0, count).Select(i => TestClient.Key($"k{i:00}".PadRight(keyBytes, '.'))).ToList();
+        var keys = Enumerable.Range(0, count).Select(i => TestClient.Key(Own($"k{i:00}").PadRight(keyBytes, '.'))).ToList();
         await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest
         {
             Pairs = { keys.Select(k => new KvPair { Key = k, Value = ByteString.CopyFrom(new byte[valueBytes]) }) },

@@ -77,6 +77,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Any_majority_forms_one_cluster_after_a_full_stop_and_the_third_node_joins_it()
     {
         _nodes.Start();
@@ -98,6 +99,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     /// <summary>After the full stop, all nodes start with the original member list.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Added_members_vote_on_forming_a_cluster_and_removed_members_do_not()
     {
         _nodes.Start();
@@ -119,6 +121,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     /// <summary>The group has three voters and a learner. The two running voters are a majority of the voters, but not of all four members.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Voters_form_a_cluster_although_a_learner_is_down()
     {
         _nodes.Start();
@@ -136,6 +139,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Downed_member_joins_again_with_a_new_actor_system()
     {
         _nodes.Start();
@@ -149,6 +153,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Member_that_a_voter_has_quarantined_joins_again_with_a_new_actor_system()
     {
         _nodes.Start();
@@ -163,6 +168,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     /// <summary>The failure detector would need an hour to suspect a member.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Crashed_members_are_removed_without_waiting_for_the_failure_detector()
     {
         await using var nodes = new MetaNodes($"{Config}\nakka.cluster.failure-detector.acceptable-heartbeat-pause = 1h");
@@ -183,6 +189,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     /// <summary>The test records a newer incarnation, whose founder stopped before it could form a cluster.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Members_of_an_outdated_cluster_restart_and_form_a_new_one()
     {
         _nodes.Start();
@@ -197,6 +204,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Leader_that_was_paused_while_founding_joins_the_cluster_of_its_successor()
     {
         var actors = new Dictionary<TestNode, IInternalActorRef>();

@@ -45,6 +45,7 @@ public sealed class IncarnationTests : IAsyncLifetime
     /// that the snapshot covers.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Recovery_fails_when_another_incarnation_deletes_events_meanwhile()
     {
         var old = Counter.Start(_nodes[0].System);
@@ -65,6 +66,7 @@ public sealed class IncarnationTests : IAsyncLifetime
 
     /// <summary>Each member is stopped once, the leader among them, and nothing that was acknowledged is missing afterwards.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Writes_continue_while_any_one_of_three_members_is_stopped()
     {
         var counter = Counter.Start(_nodes[0].System);
@@ -89,6 +91,7 @@ public sealed class IncarnationTests : IAsyncLifetime
 
     /// <summary>Without a majority, the outcome of a write is unknown, and the actor stops. Its successor recovers the event if it was stored.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Incarnation_stops_without_a_majority_and_its_successor_recovers_what_is_stored()
     {
         var counter = Counter.Start(_nodes[0].System);

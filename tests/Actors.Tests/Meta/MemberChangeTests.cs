@@ -76,6 +76,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Leader_is_removed_from_the_group_and_its_node_keeps_running()
     {
         _nodes.Start();
@@ -110,6 +111,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     /// A member that returns with the same id and an empty directory is refused for ever. A member with another id takes its place, at its address.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Member_that_lost_its_directory_is_replaced_by_one_with_another_id()
     {
         _nodes.Start();
@@ -166,6 +168,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     /// with the original member list find them.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Nodes_with_the_original_member_list_find_the_members_that_were_added_later()
     {
         _nodes.Start();
@@ -207,6 +210,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Only_member_of_a_group_is_replaced()
     {
         await _nodes.DisposeAsync();
@@ -229,6 +233,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of its members are stopped.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Group_grows_from_three_members_to_five_and_shrinks_again()
     {
         _nodes.Start();
@@ -270,6 +275,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
     /// <summary>The new member fails before it has received any data. Its node reopens its engines after each failure.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Member_that_fails_right_after_its_admission_becomes_a_voter_in_the_end()
     {
         _nodes.Start();
@@ -293,6 +299,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
     /// <summary>A node that starts at a new address tells the other members.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Added_member_that_restarts_at_another_address_is_found()
     {
         _nodes.Start();
@@ -316,6 +323,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     /// No member was ever added or removed, so the group has no table of members yet. The other members' configured lists name the old address.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Member_that_moves_is_found_and_listed_though_members_never_changed()
     {
         _nodes.Start();
@@ -338,6 +346,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     /// each other first.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Members_that_move_together_find_each_other_by_their_configured_lists()
     {
         _nodes.Start();

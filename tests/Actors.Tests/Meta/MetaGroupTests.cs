@@ -82,6 +82,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Member_that_lost_its_directory_is_refused()
     {
         _nodes.Start();
@@ -97,6 +98,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Member_of_an_earlier_group_takes_no_part_in_a_new_group_at_the_same_addresses()
     {
         var (one, two, three) = (_nodes[0], _nodes[1], _nodes[2]);
@@ -122,6 +124,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Copy_of_a_member_ends_when_the_original_answers(bool copyIsFirst)

@@ -77,6 +77,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Question_about_thousands_of_regions_is_answered()
     {
         const int Regions = 5000;
@@ -127,6 +128,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
 
     /// <summary>Each PD that is superseded starts again and supersedes the other one.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Ids_stay_unique_while_two_PDs_supersede_each_other()
     {
         var pds = new[] { _nodes[0].StartPd(), _nodes[1].StartPd() };
@@ -148,6 +150,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     /// Clients that ask again after a time-out can fall into step: each request then reaches a PD that the other one has just superseded.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Two_PDs_that_supersede_each_other_in_turn_both_answer()
     {
         var pds = new[] { _nodes[0].StartPd(), _nodes[1].StartPd() };
@@ -168,6 +171,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task PD_records_its_release_when_it_shuts_down()
     {
         var first = _nodes[0].StartPd();
@@ -188,6 +192,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Node_that_shuts_down_releases_PD()
     {
         await _nodes[0].StopAsync();
@@ -200,6 +205,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
 
     /// <summary>PD does not answer a request whose event was not written, whether the journal failed the write or rejected it.</summary>
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task PD_restarts_on_the_same_node_after_a_failed_journal_write(bool rejects)
@@ -227,6 +233,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
 
     /// <summary>Without a majority, PD cannot know whether it is still the newest incarnation. It resumes when it can.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task PD_persists_nothing_without_a_majority_and_resumes_when_there_is_one()
     {
         var pd = _nodes[0].StartPd();

@@ -71,6 +71,7 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task PD_moves_when_its_node_is_killed()
     {
         var (pdNode, others) = await PdNodeAsync();

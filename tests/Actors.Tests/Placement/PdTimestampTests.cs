@@ -50,6 +50,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
 
     /// <summary>Otherwise the next PD would wait for a whole lease after it has started.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Every_member_of_the_meta_group_notices_the_last_event_of_PD()
     {
         var pd = _nodes[0].StartPd();
@@ -86,6 +87,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
 
     /// <summary>Whichever PD answers, a timestamp is greater than all timestamps that were returned before it was requested.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Timestamps_stay_in_order_while_two_PDs_are_live()
     {
         var older = _nodes[0].StartPd();
@@ -186,6 +188,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
 public sealed class LocalPdTimestampTests
 {
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Concurrent_callers_get_unique_ordered_timestamps_across_restarts_and_crashes()
     {
         await using var cluster = await TestCluster.StartAsync(1, "");
@@ -227,6 +230,7 @@ public sealed class LocalPdTimestampTests
 
     /// <summary>A timestamp window is being persisted nearly all the time, and a snapshot follows every event.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Ids_stay_unique_over_restarts_while_timestamp_windows_are_persisted()
     {
         await using var cluster = await TestCluster.StartAsync(1, """

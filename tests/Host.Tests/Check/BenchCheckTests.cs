@@ -10,6 +10,7 @@ public class BenchCheckTests
 {
     /// <summary>The command exits with 0 only if the history is linearizable and the replicas are equal.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Raw_operations_stay_linearizable_during_a_minute_of_faults()
     {
         using var directory = new TemporaryDirectory();
@@ -56,6 +57,7 @@ public class BenchCheckTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Transactions_keep_snapshot_isolation_under_faults()
     {
         var (exitCode, output, error) = await RunAsync(
@@ -91,6 +93,7 @@ public class BenchCheckTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Outages_after_the_leader_stops_are_measured()
     {
         var (exitCode, output, error) = await RunAsync("bench", "stops", "--stops", "1", "--clients", "4", "--json");
@@ -106,6 +109,7 @@ public class BenchCheckTests
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData("split")]
     [InlineData("transfer")]
     public async Task A_change_of_a_region_fails_no_call(string kind)
@@ -118,6 +122,7 @@ public class BenchCheckTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Clusters_with_many_regions_are_measured()
     {
         var (exitCode, output, error) = await RunAsync("bench", "regions", "--regions", "20", "--idle", "1", "--json");
@@ -129,6 +134,7 @@ public class BenchCheckTests
 
     /// <summary>The clients have the default deadlines, and no call may fail.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task A_rolling_restart_fails_no_call()
     {
         var (exitCode, output, error) =

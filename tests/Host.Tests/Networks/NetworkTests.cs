@@ -13,6 +13,7 @@ namespace TiKvActors.Host.Tests.Networks;
 /// Tests clusters whose nodes run on separate hosts, while the network between the hosts fails. The clients' host can reach every node, unless a test
 /// cuts it off.
 /// </summary>
+[Trait("Tier", "Full")]
 public class NetworkTests(ITestOutputHelper print)
 {
     /// <summary>The time within which everything must work again after a fault has ended.</summary>

@@ -196,7 +196,7 @@ internal sealed class TapNetwork : IAsyncDisposable
         }
         catch (Exception e) when (e is InvalidOperationException or System.ComponentModel.Win32Exception)
         {
-            return $"network namespaces cannot be made here: {e.Message}";
+            return $"network namespaces need root and iproute2: {e.Message.Trim()}";
         }
     }
 

@@ -14,6 +14,7 @@ namespace TiKvActors.Host.Tests.Sessions;
 /// Transfers money by messages to random nodes. Some owners don't wait for the response to their commit, and one node is killed. In the end, the
 /// balance of every account must match the outcomes that the owners were told.
 /// </summary>
+[Trait("Tier", "Full")]
 public sealed class SessionBankTests(ITestOutputHelper print)
 {
     private const int Accounts = 30;

@@ -15,6 +15,7 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Host.Tests.Sessions;
 
 /// <summary>Tests transactions by messages. Actors in other actor systems send them to a cluster of three separate node processes.</summary>
+[Trait("Tier", "Full")]
 public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 {
     private const int MaxSessions = 20;
