@@ -51,9 +51,9 @@ internal readonly record struct Spread(double Lowest, double Highest)
 }
 
 /// <summary>
-/// The real <see cref="PdState"/> with simulated stores, in virtual time. Each region has three voters. The stores carry out PD's steps by the regions' own
-/// rules: a change of peers takes some milliseconds, and a new peer has to receive a snapshot. Messages to and from PD are encoded, as between two nodes.
-/// The same options always lead to the same history.
+/// The real <see cref="PdState"/> with simulated stores, in virtual time. Each region has three voters. The stores carry out PD's steps by
+/// the regions' own rules: a change of peers takes some milliseconds, and a new peer has to receive a snapshot. Messages to and from PD are
+/// encoded, as between two nodes. The same options always lead to the same history.
 /// </summary>
 internal sealed class LargeCluster
 {
@@ -114,7 +114,8 @@ internal sealed class LargeCluster
         Persist(_pd.Start(Founding.New(config, Cluster)));
         AddStores(options.Stores);
         _firstRegion = Ask<IsBootstrappedResponse>(PdWork.Changes, new IsBootstrappedRequest { Header = Header }).FirstRegion.Id;
-        var ids = Ask<AllocIDResponse>(PdWork.Changes, new AllocIDRequest { Header = Header, Count = (uint)(options.Regions * IdsPerRegion) });
+        var ids = Ask<AllocIDResponse>(
+            PdWork.Changes, new AllocIDRequest { Header = Header, Count = (uint)(options.Regions * IdsPerRegion) });
         _firstId = ids.Id - ids.Count + 1;
         for (var i = 0; i < _regions.Length; i++)
             _regions[i] = NewRegion(i);
@@ -159,7 +160,8 @@ internal sealed class LargeCluster
             _sizes.Add(0);
             _leaders.Add(0);
             _receivesUntil.Add(Now);
-            Ask<PutStoreResponse>(PdWork.Changes, new PutStoreRequest { Header = Header, Store = new Store { Id = id, Address = $"host:{id}" } });
+            Ask<PutStoreResponse>(
+                PdWork.Changes, new PutStoreRequest { Header = Header, Store = new Store { Id = id, Address = $"host:{id}" } });
             // The stores don't report at the same time.
             At(Now + _storeInterval * _random.NextDouble(), () => ReportStore(id));
         }
@@ -190,9 +192,10 @@ internal sealed class LargeCluster
     {
         for (var left = count; left > 0; left -= MaxHeartbeats)
         {
-            var requests = Enumerable.Range(0, Math.Min(left, MaxHeartbeats)).Select(_ => KeyOf(_random.Next(_regions.Length))).Select(key => limit == 1
-                ? (IMessage)new GetRegionRequest { Header = Header, RegionKey = key }
-                : new ScanRegionsRequest { Header = Header, StartKey = key, Limit = limit }).ToList();
+            var requests = Enumerable.Range(0, Math.Min(left, MaxHeartbeats)).Select(_ => KeyOf(_random.Next(_regions.Length)))
+                .Select(key => limit == 1
+                    ? (IMessage)new GetRegionRequest { Header = Header, RegionKey = key }
+                    : new ScanRegionsRequest { Header = Header, StartKey = key, Limit = limit }).ToList();
             var encoded = requests.ConvertAll(r => r.ToByteArray());
             var began = _options.CpuTime();
             for (var i = 0; i < requests.Count; i++)
@@ -414,7 +417,10 @@ internal sealed class LargeCluster
             StartKey = KeyOf(index),
             EndKey = index == _regions.Length - 1 ? ByteString.Empty : KeyOf(index + 1),
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
-            Peers = { placed.Select((store, n) => new Peer { Id = _firstId + (ulong)(index * IdsPerRegion + 1 + n), StoreId = (ulong)store + 1 }) },
+            Peers =
+            {
+                placed.Select((store, n) => new Peer { Id = _firstId + (ulong)(index * IdsPerRegion + 1 + n), StoreId = (ulong)store + 1 }),
+            },
         };
         // A region is split at 96 MiB into halves.
         var size = (uint)_random.Next(48 << 20, 96 << 20);
@@ -467,7 +473,9 @@ internal sealed class LargeCluster
         foreach (var step in pushes.SelectMany(p => p.Steps.Steps))
             CarryOutLater(step);
         var answer = (T)decision.Answer;
-        return answer.Header.Error is null ? answer : throw new InvalidOperationException($"PD refuses {request}: {answer.Header.Error.Message}");
+        return answer.Header.Error is null
+            ? answer
+            : throw new InvalidOperationException($"PD refuses {request}: {answer.Header.Error.Message}");
     }
 
     private void Persist(IReadOnlyList<IMessage> events)

@@ -24,7 +24,8 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
             Balance(added, minutes, csv);
     }
 
-    private static void Print(string what, FormattableString value) => Console.WriteLine($"{what,-65} {value.ToString(CultureInfo.InvariantCulture)}");
+    private static void Print(string what, FormattableString value) =>
+        Console.WriteLine($"{what,-65} {value.ToString(CultureInfo.InvariantCulture)}");
 
     private void MeasureMemory()
     {
@@ -51,9 +52,11 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
         PrintScheduling(scheduling, Minutes);
     }
 
-    private void PrintScheduling(double before, int minutes) => Print(
-        "CPU time for patrol and schedulers",
-        $"{(CpuOf(PdWork.Scheduling) - before) / minutes:N1} s in a virtual minute, at most {cluster.LongestRun.TotalMilliseconds:N0} ms at once");
+    private void PrintScheduling(double before, int minutes)
+    {
+        var (seconds, longest) = ((CpuOf(PdWork.Scheduling) - before) / minutes, cluster.LongestRun.TotalMilliseconds);
+        Print("CPU time for patrol and schedulers", $"{seconds:N1} s in a virtual minute, at most {longest:N0} ms at once");
+    }
 
     private double CpuOf(PdWork work) => cluster.CpuOf(work).TotalSeconds;
 
@@ -73,7 +76,8 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
 
     private void Balance(int added, int minutes, string? csv)
     {
-        var (stores, events, changes, scheduling) = (cluster.DataOfStores.Count, cluster.Events, CpuOf(PdWork.Changes), CpuOf(PdWork.Scheduling));
+        var (stores, events, changes, scheduling) =
+            (cluster.DataOfStores.Count, cluster.Events, CpuOf(PdWork.Changes), CpuOf(PdWork.Scheduling));
         var (peersBefore, leadersBefore) = (cluster.PeerMoves, cluster.LeaderMoves);
         Print("stores", $"{stores}, then {stores + added}");
         cluster.AddStores(added);
@@ -98,8 +102,10 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
         Print("virtual time until balanced within 5 %", $"{(balancedAt > 0 ? $"{balancedAt} min" : $"not in {minute} min")}");
         Print("virtual time until nothing moved any more", $"{(quiet == QuietMinutes ? $"{minute - quiet} min" : $"not in {minute} min")}");
         Print("deviation from the mean, data and leaders", $"{Data.Deviation:P1}, {Leaders.Deviation:P1}");
-        Print("peers moved", $"{peers.All - peersBefore.All:N0}; at least {3 * regions * least:N0} had to; {peers.Back - peersBefore.Back:N0} moved back");
-        Print("leaders moved", $"{leaders.All - leadersBefore.All:N0}; {regions * least:N0} had to; {leaders.Back - leadersBefore.Back:N0} moved back");
+        Print("peers moved",
+            $"{peers.All - peersBefore.All:N0}; at least {3 * regions * least:N0} had to; {peers.Back - peersBefore.Back:N0} moved back");
+        Print("leaders moved",
+            $"{leaders.All - leadersBefore.All:N0}; {regions * least:N0} had to; {leaders.Back - leadersBefore.Back:N0} moved back");
         Print("CPU time of these changes in a virtual minute", $"{(CpuOf(PdWork.Changes) - changes) / minute:N1} s");
         PrintScheduling(scheduling, minute);
         Print("events in the journal", $"{cluster.Events.Count - events.Count:N0}, {(cluster.Events.Bytes - events.Bytes) / 1e6:N1} MB");
@@ -108,8 +114,10 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
         {
             if (csv is null)
                 return;
-            var values = string.Create(CultureInfo.InvariantCulture, $"{Data.Lowest:0.000},{Data.Highest:0.000},{Leaders.Lowest:0.000},{Leaders.Highest:0.000}");
-            File.AppendAllText(csv, $"{minute},{values},{cluster.PeerMoves.All - peersBefore.All},{cluster.LeaderMoves.All - leadersBefore.All}\n");
+            var values = string.Create(
+                CultureInfo.InvariantCulture, $"{Data.Lowest:0.000},{Data.Highest:0.000},{Leaders.Lowest:0.000},{Leaders.Highest:0.000}");
+            File.AppendAllText(
+                csv, $"{minute},{values},{cluster.PeerMoves.All - peersBefore.All},{cluster.LeaderMoves.All - leadersBefore.All}\n");
         }
     }
 }

@@ -1,13 +1,18 @@
-// Measures PD with many regions in virtual time: CPU time, memory, and how it balances the cluster after stores were added. bench/README.md has the
-// command and the latest results.
+// Measures PD with many regions in virtual time: CPU time, memory, and how it balances the cluster after stores were added. bench/README.md
+// has the command and the latest results.
 using System.CommandLine;
 using TiKvActors.PdSimulation;
 using TiKvActors.Placement.Tables;
 
-var regions = new Option<int>("--regions") { Description = "Number of regions, each with three replicas", DefaultValueFactory = _ => 1_000_000 };
+var regions =
+    new Option<int>("--regions") { Description = "Number of regions, each with three replicas", DefaultValueFactory = _ => 1_000_000 };
 var stores = new Option<int>("--stores") { Description = "Number of stores at the beginning", DefaultValueFactory = _ => 100 };
 var added = new Option<int>("--add-stores") { Description = "Number of stores that are added", DefaultValueFactory = _ => 100 };
-var minutes = new Option<int>("--minutes") { Description = "How many virtual minutes PD may take to balance the cluster", DefaultValueFactory = _ => 60 };
+var minutes = new Option<int>("--minutes")
+{
+    Description = "How many virtual minutes PD may take to balance the cluster",
+    DefaultValueFactory = _ => 60,
+};
 var seed = new Option<int>("--seed") { Description = "Seed of all random numbers", DefaultValueFactory = _ => 1 };
 var heartbeat = new Option<double>("--heartbeat")
 {
@@ -34,6 +39,7 @@ root.SetAction(parsed =>
         RegionHeartbeatInterval = TimeSpan.FromSeconds(parsed.GetValue(heartbeat)),
         CpuTime = ThreadTime.Now,
     });
-    new Measurement(cluster, parsed.GetValue(regions)).Run(parsed.GetValue(added), parsed.GetValue(minutes), parsed.GetValue(csv)?.FullName);
+    new Measurement(cluster, parsed.GetValue(regions))
+        .Run(parsed.GetValue(added), parsed.GetValue(minutes), parsed.GetValue(csv)?.FullName);
 });
 return root.Parse(args).Invoke();

@@ -9,8 +9,8 @@ using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Stores;
 
-// Measures what a transactional scan costs a store, on one thread: it reads the rows from the engine and serializes responses of 10,000 pairs.
-// README.md has the command and the latest results.
+// Measures what a transactional scan costs a store, on one thread: it reads the rows from the engine and serializes responses of 10,000
+// pairs. README.md has the command and the latest results.
 const int PageKeys = 10_000;
 const int Gets = 200_000;
 const int ValueBytes = 100;
@@ -87,7 +87,8 @@ static void FindFirst(DataSnapshot snapshot, ClearedRanges? cleared, string how)
     if (scanner.MoveNext() != true)
         throw new InvalidOperationException("the last key was not found, although it was not deleted");
     var milliseconds = (Process.GetCurrentProcess().TotalProcessorTime - cpu).TotalMilliseconds;
-    Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"finding the first key after the deleted ones, {how}: {milliseconds:0.0} ms of CPU"));
+    Console.WriteLine(
+        string.Create(CultureInfo.InvariantCulture, $"finding the first key after the deleted ones, {how}: {milliseconds:0.0} ms of CPU"));
 }
 
 static int Scan(DataSnapshot snapshot, bool isReverse, bool keysOnly)

@@ -35,7 +35,8 @@ internal static class LogMessages
 
     public static void StoresFileDamaged(this ILoggingAdapter log, string directory, Exception cause) => log.Warning(
         cause,
-        "TKA110 The file 'stores' in {Directory} is damaged, so the addresses of the other stores are unknown until PD reports them: {Reason}",
+        "TKA110 The file 'stores' in {Directory} is damaged, "
+            + "so the addresses of the other stores are unknown until PD reports them: {Reason}",
         directory, cause.Message);
 
     public static void LogEndDamaged(this ILoggingAdapter log, string damage) =>
@@ -52,7 +53,8 @@ internal static class LogMessages
         component, regionCount);
 
     public static void LeadersNotMoved(this ILoggingAdapter log, string component, string directory) => log.Warning(
-        "TKA115 The {Component} in {Directory} did not respond in time and stops without transferring its leaderships", component, directory);
+        "TKA115 The {Component} in {Directory} did not respond in time and stops without transferring its leaderships",
+        component, directory);
 
     public static void NodeDamaged(this ILoggingAdapter log, string directory, Exception cause) => log.Error(
         "TKA116 The data directory {Directory} is damaged, so this node no longer opens it: {Reason}", directory, cause.Message);
@@ -70,7 +72,8 @@ internal static class LogMessages
         log.Warning("TKA120 Cannot resolve old locks yet, so old versions are kept, too: {Reason}", reason);
 
     public static void OldVersionsRemoved(this ILoggingAdapter log, ulong regionId, ulong recordCount, ulong safePoint) => log.Info(
-        "TKA121 Region {RegionId}: removed {RecordCount} records of old versions, up to safe point {SafePoint}", regionId, recordCount, safePoint);
+        "TKA121 Region {RegionId}: removed {RecordCount} records of old versions, up to safe point {SafePoint}",
+        regionId, recordCount, safePoint);
 
     public static void StoresFileNotWritten(this ILoggingAdapter log, string file, Exception cause) =>
         log.Warning("TKA122 Cannot save the addresses of the other stores in {File}: {Reason}", file, cause.Message);
@@ -97,7 +100,8 @@ internal static class LogMessages
         log.Warning("TKA308 Refusing the TLS connection with {Address}: {Reason}", address, reason);
 
     public static void PdServes(this ILoggingAdapter log, ulong clusterId, int storeCount, int regionCount) => log.Info(
-        "TKA401 PD of cluster {ClusterId} is serving; it knows {StoreCount} stores and {RegionCount} regions", clusterId, storeCount, regionCount);
+        "TKA401 PD of cluster {ClusterId} is serving; it knows {StoreCount} stores and {RegionCount} regions",
+        clusterId, storeCount, regionCount);
 
     public static void PdFailed(this ILoggingAdapter log, string problem, Exception cause) =>
         log.Error(cause, "TKA402 PD failed and will restart, because {Problem}: {Reason}", problem, cause.Message);
@@ -115,7 +119,8 @@ internal static class LogMessages
     public static void PdCannotStart(this ILoggingAdapter log, string reason) => log.Error("TKA406 PD cannot start: {Reason}", reason);
 
     public static void PdNotReleased(this ILoggingAdapter log, string address) => log.Warning(
-        "TKA410 PD at {Address} did not release its lease before it stopped, so its successor issues timestamps only when the lease has expired",
+        "TKA410 PD at {Address} did not release its lease before it stopped, "
+            + "so its successor issues timestamps only when the lease has expired",
         address);
 
     public static void StoreChanged(this ILoggingAdapter log, ulong storeId, string address, Protocol.Metapb.NodeState state) =>
@@ -126,7 +131,8 @@ internal static class LogMessages
 
     public static void PdClockBehind(this ILoggingAdapter log, string address, TimeSpan behind) => log.Warning(
         "TKA414 The clock of PD's node {Address} is {BehindSeconds} s behind PD's timestamps: it was ahead earlier, or is wrong now. "
-            + "Timestamps continue at the usual pace. Correct the clock, and keep it synchronized (NTP)", address, (long)behind.TotalSeconds);
+            + "Timestamps continue at the usual pace. Correct the clock, and keep it synchronized (NTP)",
+        address, (long)behind.TotalSeconds);
 
     public static void ReplicasChanged(this ILoggingAdapter log, uint replicaCount) =>
         log.Info("TKA415 Each region will get {ReplicaCount} replicas", replicaCount);
@@ -135,8 +141,8 @@ internal static class LogMessages
 
     public static void OperatorEnded(
         this ILoggingAdapter log, string kind, ulong regionId, string reason, string status, TimeSpan time, string detail) => log.Info(
-        "TKA417 Operator {Operator} of region {RegionId} ({Reason}) ended with {Status} after {Seconds} s{Detail}", kind, regionId, reason, status,
-        Math.Round(time.TotalSeconds, 1), detail.Length > 0 ? $": {detail}" : "");
+        "TKA417 Operator {Operator} of region {RegionId} ({Reason}) ended with {Status} after {Seconds} s{Detail}",
+        kind, regionId, reason, status, Math.Round(time.TotalSeconds, 1), detail.Length > 0 ? $": {detail}" : "");
 
     public static void PdSnapshotNotSaved(this ILoggingAdapter log, Exception cause) => log.Error(
         cause, "TKA418 PD could not save a snapshot of its state, so its journal keeps old events for now: {Reason}", cause.Message);
@@ -166,7 +172,8 @@ internal static class LogMessages
         "TKA602 Created Akka cluster incarnation {Incarnation} ({IncarnationId:x16}), because no PD node that responded is in a cluster",
         incarnation, incarnationId);
 
-    public static void FormingCluster(this ILoggingAdapter log) => log.Info("TKA603 Forming the new Akka cluster, with this node as its first member");
+    public static void FormingCluster(this ILoggingAdapter log) =>
+        log.Info("TKA603 Forming the new Akka cluster, with this node as its first member");
 
     public static void RestartNeeded(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA604 The actor system has to restart to join the cluster again: {Reason}", reason);
@@ -183,7 +190,8 @@ internal static class LogMessages
     public static void MemberCrashed(this ILoggingAdapter log, string address) =>
         log.Warning("TKA608 Removing {Address} from the cluster: its port refuses connections, so its process has ended", address);
 
-    public static void ShardNotWithLeader(this ILoggingAdapter log, string entityType, string shardId, string address, string? leader) => log.Info(
-        "TKA701 Placing shard {ShardId} of {EntityType} on {Address}, away from the leader of its data: {Reason}", shardId, entityType, address,
-        leader is null ? "the leader is unknown" : $"the leader's node {leader} accepts no shards");
+    public static void ShardNotWithLeader(this ILoggingAdapter log, string entityType, string shardId, string address, string? leader) =>
+        log.Info(
+            "TKA701 Placing shard {ShardId} of {EntityType} on {Address}, away from the leader of its data: {Reason}",
+            shardId, entityType, address, leader is null ? "the leader is unknown" : $"the leader's node {leader} accepts no shards");
 }

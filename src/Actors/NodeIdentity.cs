@@ -2,7 +2,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors;
 
-/// <summary>The cluster that this node's data directory belongs to, as recorded by the store and the meta group's member in it. Thread-safe.</summary>
+/// <summary>
+/// The cluster that this node's data directory belongs to, as recorded by the store and the meta group's member in it. Thread-safe.
+/// </summary>
 internal sealed class NodeIdentity
 {
     private readonly Lock _gate = new();
@@ -22,7 +24,8 @@ internal sealed class NodeIdentity
     public IReadOnlyList<string> Founders => _founders;
 
     /// <summary>
-    /// The id of the meta group that the node sends requests to: its own group, or that of the cluster that it joins. 0 if it is not known yet.
+    /// The id of the meta group that the node sends requests to: its own group, or that of the cluster that it joins.
+    /// 0 if it is not known yet.
     /// </summary>
     public ulong GroupId => Interlocked.Read(ref _groupId);
 

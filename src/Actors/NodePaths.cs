@@ -14,7 +14,8 @@ internal static class NodePaths
     public const string ClusterName = "cluster";
 
     /// <summary>
-    /// The name of an actor below the system guardian. It exists before the node's own actors, while the engines are closed, and on nodes without any.
+    /// The name of an actor below the system guardian. It exists before the node's own actors, while the engines are closed, and on nodes
+    /// without any.
     /// </summary>
     public const string MembershipName = "tikv-membership";
 

@@ -4,7 +4,9 @@ namespace TiKvActors.Actors;
 
 /// <param name="ReleaseTimeout">How long an incarnation that shuts down tries to persist its release.</param>
 /// <param name="Timestamps">The settings of the timestamp oracle.</param>
-/// <param name="RestartBackoff">The delay before PD restarts after a failure. It doubles up to <paramref name="RestartBackoffMax"/>.</param>
+/// <param name="RestartBackoff">
+/// The delay before PD restarts after a failure. It doubles up to <paramref name="RestartBackoffMax"/>.
+/// </param>
 internal sealed record PdSettings(
     PdConfig Config,
     int SnapshotInterval,

@@ -33,7 +33,8 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
         "TKA224 Region {RegionId} stops serving requests until it is merged into region {TargetId}", regionId, targetId);
 
     public void MergeRolledBack(ulong regionId) => log.Warning(
-        "TKA222 Region {RegionId} serves requests again: it could not merge, because a replica did not respond or the other region has changed",
+        "TKA222 Region {RegionId} serves requests again: "
+            + "it could not merge, because a replica did not respond or the other region has changed",
         regionId);
 
     public void PeerDestroyed(ulong regionId, ulong peerId) =>
@@ -78,7 +79,8 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
                     regionId, peerId, state.Term, message?.MsgType, message?.Term, otherPeerId);
                 break;
             case RaftEventKind.CampaignRefused:
-                log.Debug("TKA216 Region {RegionId}: peer {PeerId} did not campaign in term {Term}: {Reason}", regionId, peerId, state.Term, reason);
+                log.Debug("TKA216 Region {RegionId}: peer {PeerId} did not campaign in term {Term}: {Reason}",
+                    regionId, peerId, state.Term, reason);
                 break;
             case RaftEventKind.AppendRejected:
                 log.Debug(
@@ -88,7 +90,8 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
                 break;
             case RaftEventKind.SteppedDown when message is not null:
                 log.Debug(
-                    "TKA218 Region {RegionId}: peer {PeerId} stepped down as {Role} of term {Term} after a message from peer {OtherPeerId}: {Reason}",
+                    "TKA218 Region {RegionId}: peer {PeerId} stepped down as {Role} of term {Term} "
+                        + "after a message from peer {OtherPeerId}: {Reason}",
                     regionId, peerId, state.Role, state.Term, otherPeerId, reason);
                 break;
             case RaftEventKind.SteppedDown:
@@ -105,7 +108,8 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
     }
 
     public void SplitRequested(ulong regionId, ulong peerId, int parts, string reason) => log.Info(
-        "TKA220 Region {RegionId}: peer {PeerId} splits the region into {PartCount} parts, because {Reason}", regionId, peerId, parts, reason);
+        "TKA220 Region {RegionId}: peer {PeerId} splits the region into {PartCount} parts, because {Reason}",
+        regionId, peerId, parts, reason);
 
     public void SplitFailed(ulong regionId, string reason) =>
         log.Info("TKA221 Region {RegionId}: the region was not split and may be split later: {Reason}", regionId, reason);
@@ -123,6 +127,7 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
         log.Error(cause, "TKA501 Region {RegionId}: {Request} failed: {Reason}", regionId, request, cause.Message);
 
     public void ResponseTooLarge(string response, int bytes, int maxBytes) => log.Warning(
-        "TKA502 Sending an error instead of a {Response} of {Bytes} bytes: the client accepts at most {MaxBytes} bytes (max_response_bytes)",
+        "TKA502 Sending an error instead of a {Response} of {Bytes} bytes: "
+            + "the client accepts at most {MaxBytes} bytes (max_response_bytes)",
         response, bytes, maxBytes);
 }

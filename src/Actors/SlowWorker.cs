@@ -3,7 +3,9 @@ using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors;
 
-/// <summary>Runs jobs that wait for the disk, one after the other, on a dispatcher of its own. Sends each result to the sender of the job.</summary>
+/// <summary>
+/// Runs jobs that wait for the disk, one after the other, on a dispatcher of its own. Sends each result to the sender of the job.
+/// </summary>
 internal sealed class SlowWorker : UntypedActor
 {
     /// <param name="What">The name of the job in error messages.</param>

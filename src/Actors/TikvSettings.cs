@@ -63,7 +63,9 @@ public sealed partial record TikvSettings
 
     internal MetaSettings Meta { get; private init; } = null!;
 
-    /// <summary>Returns the embedded reference.conf of this and all lower layers. An actor system that runs a node needs it as a fallback.</summary>
+    /// <summary>
+    /// Returns the embedded reference.conf of this and all lower layers. An actor system that runs a node needs it as a fallback.
+    /// </summary>
     public static Config Reference() =>
         ConfigurationFactory.FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly)
             .WithFallback(StorageHocon.Reference())
@@ -84,11 +86,13 @@ public sealed partial record TikvSettings
         var tick = Positive(store, "tick-interval");
         var meta = ReadMeta(system);
         if (pd.ReadBoolean("enabled") && meta.Members.Count == 0)
-            throw new ArgumentException("tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member");
+            throw new ArgumentException(
+                "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member");
         APIVersion? apiVersion = pd.GetString("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
         return new TikvSettings
         {
-            DataDirectory = config.GetString("data-directory") is var directory && (directory.Length > 0 || !config.ReadBoolean("store.enabled"))
+            DataDirectory = config.GetString("data-directory") is var directory
+                && (directory.Length > 0 || !config.ReadBoolean("store.enabled"))
                 ? directory
                 : throw new ArgumentException("tikv.data-directory is not set: a node needs a directory for its store"),
             PdEnabled = pd.ReadBoolean("enabled"),
@@ -106,7 +110,9 @@ public sealed partial record TikvSettings
                     SplitBytes = ReadSplit(region).Bytes,
                     SplitRows = ReadSplit(region).Rows,
                     SplitsKeyspaces = pd.ReadBoolean("split-keyspaces"),
-                    Gc = config.ReadBoolean("gc.enabled") ? new GcPolicy(Positive(config, "gc.life-time"), Positive(config, "gc.run-interval")) : null,
+                    Gc = config.ReadBoolean("gc.enabled")
+                        ? new GcPolicy(Positive(config, "gc.life-time"), Positive(config, "gc.run-interval"))
+                        : null,
                 },
                 Count(pd, "snapshot-interval"),
                 ReadTimestamps(pd),
@@ -137,7 +143,9 @@ public sealed partial record TikvSettings
             Collector = new CollectorSettings(Count(config, "gc.records-per-second"), Positive(config, "gc.lock-check-interval")),
             HandOverTimeout = NotNegative(store, "hand-over-timeout"),
             Disk = new DiskSettings(
-                config.ReadByteSize("disk.reserve") is { } reserve and > 0 ? reserve : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
+                config.ReadByteSize("disk.reserve") is { } reserve and > 0
+                    ? reserve
+                    : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
                 Positive(config, "disk.check-interval")),
             Link = new LinkSettings(Bytes(config, "link.batch-size"), Count(config, "link.max-waiting")),
             Peer = ReadPeer(region, raft, tick),
@@ -250,7 +258,9 @@ public sealed partial record TikvSettings
         ScanTimePerSecond = Positive(region, "split-scan-time"),
     };
 
-    /// <summary>Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores (bench/README.md).</summary>
+    /// <summary>
+    /// Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores (bench/README.md).
+    /// </summary>
     private static int ReadSnapshotRate(Config config) =>
         NotNegativeBytes(config, "snapshot.max-rate") is > 0 and var rate ? rate : Environment.ProcessorCount * (2 << 20);
 
@@ -353,10 +363,14 @@ public sealed partial record TikvSettings
     }
 
     private static int Bytes(Config config, string key) =>
-        config.ReadByteSize(key) is { } bytes and > 0 and <= int.MaxValue ? (int)bytes : throw Invalid(key, config.GetString(key), "a positive size below 2 GiB");
+        config.ReadByteSize(key) is { } bytes and > 0 and <= int.MaxValue
+            ? (int)bytes
+            : throw Invalid(key, config.GetString(key), "a positive size below 2 GiB");
 
     private static int NotNegativeBytes(Config config, string key) =>
-        config.ReadByteSize(key) is { } bytes and >= 0 and <= int.MaxValue ? (int)bytes : throw Invalid(key, config.GetString(key), "a size below 2 GiB");
+        config.ReadByteSize(key) is { } bytes and >= 0 and <= int.MaxValue
+            ? (int)bytes
+            : throw Invalid(key, config.GetString(key), "a size below 2 GiB");
 
     private static TimeSpan Positive(Config config, string key) =>
         config.ReadTimeSpan(key) is var time && time > TimeSpan.Zero ? time : throw Invalid(key, time, "positive");
@@ -364,12 +378,13 @@ public sealed partial record TikvSettings
     private static TimeSpan NotNegative(Config config, string key) =>
         config.ReadTimeSpan(key) is var time && time >= TimeSpan.Zero ? time : throw Invalid(key, time, "a time, or 0");
 
-    private static ArgumentException Invalid(string key, object value, string allowed) => new($"tikv: {key} = {value} is not allowed, it must be {allowed}");
+    private static ArgumentException Invalid(string key, object value, string allowed) =>
+        new($"tikv: {key} = {value} is not allowed, it must be {allowed}");
 }
 
 /// <param name="Members">
-/// The members of the meta group when it was created, with their addresses. For a node that is to be added: itself, and some members that it asks.
-/// Empty if the node doesn't use the group.
+/// The members of the meta group when it was created, with their addresses. For a node that is to be added: itself, and some members that
+/// it asks. Empty if the node doesn't use the group.
 /// </param>
 /// <param name="DataDirectory">Empty on a system without a store.</param>
 internal sealed record MetaSettings(
@@ -382,4 +397,5 @@ internal sealed record ShardingSettings(
     TimeSpan LeaderTimeout, TimeSpan RetryInterval, TimeSpan MoveTimeout, int MaxMoving, TimeSpan PassivateIdleAfter);
 
 internal sealed record GatewaySettings(
-    int MaxRequests, int MaxRequestsBytes, int MaxRoutedRequests, int BatchResponseBytes, int MaxResponseBytes, TimeSpan DefaultDeadline, TimeSpan AttemptTimeout);
+    int MaxRequests, int MaxRequestsBytes, int MaxRoutedRequests, int BatchResponseBytes,
+    int MaxResponseBytes, TimeSpan DefaultDeadline, TimeSpan AttemptTimeout);

@@ -31,7 +31,9 @@ public sealed partial class AdminApi
 
     /// <summary>Creates a keyspace.</summary>
     /// <param name="name">1 to 20 letters, digits, hyphens and underscores.</param>
-    /// <exception cref="ServerErrorException">A keyspace with this name exists, the name is invalid, or the cluster's API mode is not v2.</exception>
+    /// <exception cref="ServerErrorException">
+    /// A keyspace with this name exists, the name is invalid, or the cluster's API mode is not v2.
+    /// </exception>
     /// <exception cref="UndeterminedException">
     /// PD did not answer in time. Or the keyspace exists, but an earlier attempt of this call may have created it.
     /// </exception>
@@ -43,8 +45,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Changes the state of a keyspace. Only an enabled keyspace can be opened. Clients that have already opened it are not affected. Repeating the
-    /// call does no harm.
+    /// Changes the state of a keyspace. Only an enabled keyspace can be opened. Clients that have already opened it are not affected.
+    /// Repeating the call does no harm.
     /// </summary>
     /// <exception cref="ServerErrorException">The keyspace is unknown, is DEFAULT, or is archived.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>

@@ -20,18 +20,20 @@ public sealed partial class AdminApi
 
     /// <summary>
     /// Adds a member to the meta group. Returns once the change is recorded; the group then carries it out by itself, and
-    /// <see cref="ListMembersAsync"/> shows the progress. Repeating the call does no harm. Works without PD (<see cref="TikvClient.ForNodes"/>).
+    /// <see cref="ListMembersAsync"/> shows the progress. Repeating the call does no harm. Works without PD
+    /// (<see cref="TikvClient.ForNodes"/>).
     /// </summary>
     /// <param name="address">The address of the node that is configured as this member: HOST:PORT of its actor protocol.</param>
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> AddMemberAsync(ulong id, string address, CancellationToken cancellation = default) => AskMembersAsync(
-        $"addition of member {id}", CallKind.IdempotentWrite,
-        new MetaMembersRequest { Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) } }, cancellation);
+    public Task<IReadOnlyList<Member>> AddMemberAsync(ulong id, string address, CancellationToken cancellation = default) =>
+        AskMembersAsync(
+            $"addition of member {id}", CallKind.IdempotentWrite,
+            new MetaMembersRequest { Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) } }, cancellation);
 
     /// <summary>
-    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the call returns once the change is
-    /// recorded, and works without PD.
+    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the call returns once the
+    /// change is recorded, and works without PD.
     /// </summary>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
@@ -47,7 +49,8 @@ public sealed partial class AdminApi
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> ReplaceMemberAsync(ulong oldId, ulong newId, string address, CancellationToken cancellation = default) =>
+    public Task<IReadOnlyList<Member>> ReplaceMemberAsync(
+        ulong oldId, ulong newId, string address, CancellationToken cancellation = default) =>
         AskMembersAsync(
             $"replacement of member {oldId}", CallKind.IdempotentWrite,
             new MetaMembersRequest
@@ -68,7 +71,8 @@ public sealed partial class AdminApi
         {
             Verdict.Accepted => response.Members,
             Verdict.NotFound => throw new NoSuchMemberException(response.Why),
-            // This also holds after a lost answer: the group accepts a repeated change, so a refusal means that the change was not recorded.
+            // This also holds after a lost answer: the group accepts a repeated change, so a refusal means that the change was
+            // not recorded.
             _ => throw new ServerErrorException($"{what} was refused: {response.Why}"),
         };
     }

@@ -5,19 +5,22 @@ namespace TiKvActors.Client;
 
 public sealed partial class AdminApi
 {
-    /// <summary>Returns everything that is stored for a transactional key, for debugging: its lock, write records and values, newest first.</summary>
+    /// <summary>
+    /// Returns everything that is stored for a transactional key, for debugging: its lock, write records and values, newest first.
+    /// </summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public async Task<MvccInfo> GetMvccAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
     {
         var requestKey = RequestKey(_cluster.TxnKeys, key);
         var response = await _cluster.TxnRouter.SendAsync<MvccGetByKeyResponse>(
-            Start("reading the versions of a key", cancellation), requestKey, () => new MvccGetByKeyRequest { Key = requestKey }).ConfigureAwait(false);
+            Start("reading the versions of a key", cancellation), requestKey,
+            () => new MvccGetByKeyRequest { Key = requestKey }).ConfigureAwait(false);
         return response.Info;
     }
 
     /// <summary>
-    /// Searches for the keys of a transaction. Returns, for each region, the first key that the transaction has locked or written, with everything
-    /// that is stored for that key. This is slow, because it reads all records.
+    /// Searches for the keys of a transaction. Returns, for each region, the first key that the transaction has locked or written, with
+    /// everything that is stored for that key. This is slow, because it reads all records.
     /// </summary>
     public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindMvccAsync(
         ulong startTimestamp, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation = default)

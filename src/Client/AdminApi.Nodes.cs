@@ -7,16 +7,16 @@ namespace TiKvActors.Client;
 public sealed partial class AdminApi
 {
     /// <summary>
-    /// Returns the nodes of the cluster, as the node that answers sees them. Works without PD (<see cref="TikvClient.ForNodes"/>) and without a
-    /// majority of the nodes.
+    /// Returns the nodes of the cluster, as the node that answers sees them. Works without PD (<see cref="TikvClient.ForNodes"/>) and
+    /// without a majority of the nodes.
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
     public Task<ClusterStateResponse> GetNodesAsync(CancellationToken cancellation = default) =>
         AskNodeAsync<ClusterStateResponse>("listing the nodes", CallKind.Read, new ClusterStateRequest(), cancellation);
 
     /// <summary>
-    /// Shuts a node down gracefully: it transfers its leaderships to other nodes and leaves the cluster. Returns as soon as the node has begun to
-    /// leave. Works without PD (<see cref="TikvClient.ForNodes"/>).
+    /// Shuts a node down gracefully: it transfers its leaderships to other nodes and leaves the cluster. Returns as soon as the node has
+    /// begun to leave. Works without PD (<see cref="TikvClient.ForNodes"/>).
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="GetNodesAsync"/> shows it.</param>
     /// <exception cref="ServerErrorException">There is no such node.</exception>
@@ -25,8 +25,8 @@ public sealed partial class AdminApi
         ChangeNodeAsync(ClusterChangeRequest.Types.Change.Leave, node, cancellation);
 
     /// <summary>
-    /// Removes a node that does not answer, without waiting for the failure detector. If the node is still running, it restarts its actor system and
-    /// joins the cluster again. Works without PD (<see cref="TikvClient.ForNodes"/>).
+    /// Removes a node that does not answer, without waiting for the failure detector. If the node is still running, it restarts its actor
+    /// system and joins the cluster again. Works without PD (<see cref="TikvClient.ForNodes"/>).
     /// </summary>
     /// <inheritdoc cref="LeaveNodeAsync"/>
     public Task DownNodeAsync(string node, CancellationToken cancellation = default) =>

@@ -10,12 +10,15 @@ public sealed record PlacementRuleInfo(PlacementRuleStatus Status, RegionInfo Ra
 
 public sealed partial class AdminApi
 {
-    /// <summary>Lists the placement rules, which say how many replicas a key range has, and on which stores. The first one is the default.</summary>
+    /// <summary>
+    /// Lists the placement rules, which say how many replicas a key range has, and on which stores. The first one is the default.
+    /// </summary>
     public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(CancellationToken cancellation = default)
     {
         var call = Start("listing the placement rules", cancellation);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        var response = await _cluster.Pd.AskAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest()).ConfigureAwait(false);
+        var response =
+            await _cluster.Pd.AskAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest()).ConfigureAwait(false);
         return
         [
             .. response.Rules.Select(r => new PlacementRuleInfo(
@@ -23,9 +26,13 @@ public sealed partial class AdminApi
         ];
     }
 
-    /// <summary>Adds a placement rule, or replaces the one with the same id. PD remembers it, and begins to move replicas at once.</summary>
+    /// <summary>
+    /// Adds a placement rule, or replaces the one with the same id. PD remembers it, and begins to move replicas at once.
+    /// </summary>
     /// <param name="rule">The range consists of region keys: see <see cref="RegionRangeOf"/>.</param>
-    /// <exception cref="ServerErrorException">The rule is not valid, contradicts another one, or there are not enough stores for it.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The rule is not valid, contradicts another one, or there are not enough stores for it.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task SetPlacementRuleAsync(PlacementRule rule, CancellationToken cancellation = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
@@ -36,7 +43,8 @@ public sealed partial class AdminApi
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task RemovePlacementRuleAsync(string id, CancellationToken cancellation = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
-            $"removal of placement rule {id}", () => new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true }, cancellation);
+            $"removal of placement rule {id}", () => new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true },
+            cancellation);
 
     /// <summary>Converts a key range to region keys.</summary>
     /// <param name="start">Empty: the first raw or transactional key of the client's keyspace.</param>

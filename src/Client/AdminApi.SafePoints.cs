@@ -17,7 +17,9 @@ public sealed record GcStatus(
 // Safe points and barriers. Both safe points only ever advance, and a barrier is never below the transaction safe point.
 public sealed partial class AdminApi
 {
-    /// <summary>Returns both safe points, the barriers that have not expired, and the settings by which PD advances the safe points.</summary>
+    /// <summary>
+    /// Returns both safe points, the barriers that have not expired, and the settings by which PD advances the safe points.
+    /// </summary>
     public async Task<GcStatus> GetGcStateAsync(CancellationToken cancellation = default)
     {
         var response = await _cluster.Pd.AskAsync<GetGCStateResponse>(
@@ -29,8 +31,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Advances the transaction safe point to a timestamp, or to the lowest barrier below that. Transactions and snapshots cannot read below the safe
-    /// point.
+    /// Advances the transaction safe point to a timestamp, or to the lowest barrier below that. Transactions and snapshots cannot read
+    /// below the safe point.
     /// </summary>
     /// <exception cref="ServerErrorException">
     /// The target is below the current transaction safe point, or later than any timestamp that PD has issued.
@@ -41,13 +43,17 @@ public sealed partial class AdminApi
             "advancing the transactions' safe point", () => new AdvanceTxnSafePointRequest { Target = target }, cancellation);
 
     /// <summary>Advances the GC safe point, so that stores may remove the versions that only older reads need.</summary>
-    /// <exception cref="ServerErrorException">The target is below the current GC safe point, or above the transaction safe point.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The target is below the current GC safe point, or above the transaction safe point.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellation = default) =>
         ChangeAsync<AdvanceGCSafePointResponse>(
             "advancing the GC safe point", () => new AdvanceGCSafePointRequest { Target = target }, cancellation);
 
-    /// <summary>Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong that time.</summary>
+    /// <summary>
+    /// Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong that time.
+    /// </summary>
     /// <param name="ttl">How long the barrier lasts; at least a second. Null: until it is deleted.</param>
     /// <exception cref="ServerErrorException">The timestamp is below the transaction safe point.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>

@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Client;
 
-/// <summary>Selects regions for <see cref="AdminApi.ListRegionsAsync(RegionFilter, CancellationToken)"/>. By default, all regions in key order.</summary>
+/// <summary>
+/// Selects regions for <see cref="AdminApi.ListRegionsAsync(RegionFilter, CancellationToken)"/>. By default, all regions in key order.
+/// </summary>
 public sealed record RegionFilter
 {
     /// <summary>Only regions with a peer on this store. 0: regions on any store.</summary>
@@ -41,7 +43,9 @@ public sealed partial class AdminApi
     public Task<CheckRegionsResponse> CheckRegionsAsync(CancellationToken cancellation = default) =>
         _cluster.Pd.AskAsync<CheckRegionsResponse>(Start("checking the regions", cancellation), () => new CheckRegionsRequest());
 
-    /// <summary>Returns what each checker and scheduler of PD concludes about a region: why it moves, or what keeps it where it is.</summary>
+    /// <summary>
+    /// Returns what each checker and scheduler of PD concludes about a region: why it moves, or what keeps it where it is.
+    /// </summary>
     /// <exception cref="ServerErrorException">There is no such region.</exception>
     public async Task<(RegionInfo Region, IReadOnlyList<RegionFinding> Findings)> ExplainRegionAsync(
         ulong regionId, CancellationToken cancellation = default)
@@ -62,11 +66,14 @@ public sealed partial class AdminApi
             Start("listing the operators", cancellation), () => new ListOperatorsRequest { RegionId = regionId, WithEnded = withEnded })
             .ConfigureAwait(false)).Operators;
 
-    /// <summary>Moves the leadership of a region to the peer on another store. The transfer has only begun when this call returns.</summary>
+    /// <summary>
+    /// Moves the leadership of a region to the peer on another store. The transfer has only begun when this call returns.
+    /// </summary>
     /// <exception cref="ServerErrorException">The region has no voter on that store, or the store is not up.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<Operator> TransferLeaderAsync(ulong regionId, ulong storeId, CancellationToken cancellation = default) =>
-        AddOperatorAsync($"transfer of region {regionId} to store {storeId}", new AddOperatorRequest { RegionId = regionId, LeaderStoreId = storeId }, cancellation);
+        AddOperatorAsync($"transfer of region {regionId} to store {storeId}",
+            new AddOperatorRequest { RegionId = regionId, LeaderStoreId = storeId }, cancellation);
 
     /// <summary>Moves a peer of a region from one store to another. The move has only begun when this call returns.</summary>
     /// <exception cref="ServerErrorException">
@@ -78,17 +85,21 @@ public sealed partial class AdminApi
             $"move of region {regionId} from store {fromStoreId} to store {toStoreId}",
             new AddOperatorRequest { RegionId = regionId, FromStoreId = fromStoreId, ToStoreId = toStoreId }, cancellation);
 
-    /// <summary>Moves the peers and the leader of a region to stores that have few of them. The moves have only begun when this call returns.</summary>
+    /// <summary>
+    /// Moves the peers and the leader of a region to stores that have few of them. The moves have only begun when this call returns.
+    /// </summary>
     /// <exception cref="ServerErrorException">There is no such region, or no leader of it has reported since PD started.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<Operator> ScatterRegionAsync(ulong regionId, CancellationToken cancellation = default) =>
         AddOperatorAsync($"scattering region {regionId}", new AddOperatorRequest { RegionId = regionId, Scatter = true }, cancellation);
 
     /// <summary>
-    /// Merges a region into an adjacent one. First the region's replicas move to the stores of the other region. The merge has only begun when this call
-    /// returns; when it is done, the region no longer exists.
+    /// Merges a region into an adjacent one. First the region's replicas move to the stores of the other region. The merge has only begun
+    /// when this call returns; when it is done, the region no longer exists.
     /// </summary>
-    /// <exception cref="ServerErrorException">The regions are not adjacent, or must stay apart because their keys belong to different keyspaces.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The regions are not adjacent, or must stay apart because their keys belong to different keyspaces.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<Operator> MergeRegionAsync(ulong regionId, ulong intoRegionId, CancellationToken cancellation = default) =>
         AddOperatorAsync(
@@ -109,7 +120,9 @@ public sealed partial class AdminApi
 
     /// <summary>Adds, removes, pauses or resumes a scheduler. PD remembers the change.</summary>
     /// <param name="pause">How long to pause the scheduler. Used only with <see cref="SchedulerChange.Pause"/>.</param>
-    /// <exception cref="ServerErrorException">The scheduler is unknown, lacks its store or range, or is not in a state for this change.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The scheduler is unknown, lacks its store or range, or is not in a state for this change.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task ChangeSchedulerAsync(
         Scheduler scheduler, SchedulerChange change, TimeSpan pause = default, CancellationToken cancellation = default) =>
@@ -130,7 +143,8 @@ public sealed partial class AdminApi
     /// <exception cref="ServerErrorException">There is no such store.</exception>
     public async Task<IReadOnlyList<PdSetting>> GetSettingsAsync(ulong storeId = 0, CancellationToken cancellation = default) =>
         (await _cluster.Pd.AskAsync<GetSettingsResponse>(
-            Start("reading the settings", cancellation), () => new GetSettingsRequest { StoreId = storeId }).ConfigureAwait(false)).Settings;
+            Start("reading the settings", cancellation),
+            () => new GetSettingsRequest { StoreId = storeId }).ConfigureAwait(false)).Settings;
 
     /// <summary>Changes a setting of PD or of a store. The change takes effect at once, and outlasts restarts.</summary>
     /// <param name="value">The value as in the configuration file. Empty: the value of the configuration file again.</param>

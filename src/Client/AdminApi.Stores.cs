@@ -20,8 +20,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Removes a store: PD moves its replicas to other stores and does not let it return. The removal has only begun when this call returns; the
-    /// store's status shows the progress. Repeating the call does no harm.
+    /// Removes a store: PD moves its replicas to other stores and does not let it return. The removal has only begun when this call
+    /// returns; the store's status shows the progress. Repeating the call does no harm.
     /// </summary>
     /// <param name="physicallyDestroyed">
     /// True if the store will never run again. A new store may then use its address at once. Refused while the store is alive.
@@ -58,7 +58,8 @@ public sealed partial class AdminApi
 
     /// <summary>Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.</summary>
     public async Task<Replication> GetReplicationAsync(CancellationToken cancellation = default) =>
-        (await AskForStatusAsync(Start("reading the number of replicas", cancellation), 0).ConfigureAwait(false)).Replication ?? new Replication();
+        (await AskForStatusAsync(Start("reading the number of replicas", cancellation), 0).ConfigureAwait(false)).Replication
+        ?? new Replication();
 
     private Task<GetStoreStatusResponse> AskForStatusAsync(Call call, ulong storeId) =>
         _cluster.Pd.AskAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });

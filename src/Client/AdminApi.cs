@@ -15,13 +15,15 @@ namespace TiKvActors.Client;
 /// The first key that the region can hold. It begins with the prefix of its keyspace, unless that is the client's own or
 /// <see cref="RegionInfo.Keyspace"/> is set. Empty: the region begins with its keyspace, or before all keys.
 /// </param>
-/// <param name="EndKey">The exclusive end of the region, in the same form. Empty: the region ends with its keyspace, or after all keys.</param>
+/// <param name="EndKey">
+/// The exclusive end of the region, in the same form. Empty: the region ends with its keyspace, or after all keys.
+/// </param>
 /// <param name="Leader">The leader of the region; null until a leader has reported to PD.</param>
 public sealed record RegionInfo(Protocol.Metapb.Region Region, byte[] StartKey, byte[] EndKey, Peer? Leader)
 {
     /// <summary>
-    /// The keyspace of the region, and whether its keys are raw or transactional. Set only in API mode v2, for regions that can hold keys of a single
-    /// keyspace and kind; null for all others.
+    /// The keyspace of the region, and whether its keys are raw or transactional. Set only in API mode v2, for regions that can hold keys
+    /// of a single keyspace and kind; null for all others.
     /// </summary>
     public (KeyspaceId Id, KeyKind Keys)? Keyspace { get; init; }
 
@@ -30,8 +32,8 @@ public sealed record RegionInfo(Protocol.Metapb.Region Region, byte[] StartKey, 
 }
 
 /// <summary>
-/// Manages the stores, regions, keyspaces, safe points, PD members and nodes of a cluster, and returns timestamps. <see cref="TikvClient"/> describes
-/// timeouts and errors. Some calls work only with TiKvActors, because TiKV's PD has no gRPC method for them. Thread-safe.
+/// Manages the stores, regions, keyspaces, safe points, PD members and nodes of a cluster, and returns timestamps. <see cref="TikvClient"/>
+/// describes timeouts and errors. Some calls work only with TiKvActors, because TiKV's PD has no gRPC method for them. Thread-safe.
 /// </summary>
 public sealed partial class AdminApi
 {
@@ -40,15 +42,17 @@ public sealed partial class AdminApi
     internal AdminApi(ClusterConnection cluster) => _cluster = cluster;
 
     /// <summary>
-    /// Whether a cluster of API mode v1 holds raw or transactional keys. Its first write decides that. The client learns the value when it connects,
-    /// and updates it with each call about regions.
+    /// Whether a cluster of API mode v1 holds raw or transactional keys. Its first write decides that. The client learns the value when it
+    /// connects, and updates it with each call about regions.
     /// </summary>
     public KeyKind KeyKind => _cluster.KeyKind;
 
     /// <summary>The cluster's API mode, fixed when it was founded.</summary>
     public APIVersion ApiVersion => _cluster.Keys.ApiVersion;
 
-    /// <summary>The keys by which region boundaries are described: transactional ones if the cluster has no others, otherwise raw ones.</summary>
+    /// <summary>
+    /// The keys by which region boundaries are described: transactional ones if the cluster has no others, otherwise raw ones.
+    /// </summary>
     private KeySpace Keys => KeyKind == KeyKind.Transactional ? _cluster.TxnKeys : _cluster.Keys;
 
     /// <summary>Lists the stores, without those that were removed.</summary>
@@ -118,11 +122,13 @@ public sealed partial class AdminApi
 
     /// <param name="kind">Whether the key is raw or transactional, for clusters that have both kinds.</param>
     /// <inheritdoc cref="SplitRegionAsync(ReadOnlyMemory{byte}, CancellationToken)"/>
-    public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(ReadOnlyMemory<byte> key, KeyKind kind, CancellationToken cancellation = default) =>
+    public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(
+        ReadOnlyMemory<byte> key, KeyKind kind, CancellationToken cancellation = default) =>
         SplitRegionsAsync([key], kind, cancellation);
 
     /// <summary>
-    /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at up to 256 of them at once.
+    /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at up to 256 of them
+    /// at once.
     /// </summary>
     /// <param name="keys">The keys, in any order. Duplicates are ignored.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
@@ -132,7 +138,9 @@ public sealed partial class AdminApi
     public async Task<IReadOnlyList<RegionInfo>> SplitRegionsAsync(
         IReadOnlyList<ReadOnlyMemory<byte>> keys, KeyKind kind, CancellationToken cancellation = default)
     {
-        var operation = keys.Count == 1 ? new Operation("split of the region at key", keys[0]) : new Operation("split of regions at", Count: keys.Count);
+        var operation = keys.Count == 1
+            ? new Operation("split of the region at key", keys[0])
+            : new Operation("split of regions at", Count: keys.Count);
         await _cluster.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
         var isTransactional = kind == KeyKind.Transactional || KeyKind == KeyKind.Transactional;
         KeySpace space = isTransactional ? _cluster.TxnKeys : _cluster.Keys;
@@ -158,7 +166,8 @@ public sealed partial class AdminApi
             }
 
             var response = await router.TryAsync<SplitRegionResponse>(
-                part, region, () => new SplitRegionRequest { SplitKeys = { inside }, IsRawKv = space is RawKeySpace }).ConfigureAwait(false);
+                part, region, () => new SplitRegionRequest { SplitKeys = { inside }, IsRawKv = space is RawKeySpace })
+                .ConfigureAwait(false);
             foreach (var created in response?.Regions ?? [])
                 Found(created);
             return response is null ? share : [];
@@ -170,8 +179,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Returns a timestamp from PD. It is greater than every timestamp that PD has given to any client before this call. Concurrent calls share
-    /// requests.
+    /// Returns a timestamp from PD. It is greater than every timestamp that PD has given to any client before this call. Concurrent calls
+    /// share requests.
     /// </summary>
     /// <returns>The upper bits are the milliseconds since 1970 UTC; the lower 18 bits are a counter.</returns>
     public Task<ulong> GetTimestampAsync(CancellationToken cancellation = default) => GetTimestampsAsync(1, cancellation);

@@ -24,7 +24,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
     }
 
     /// <summary>
-    /// Returns a new id by which a call can be traced: 8 bytes that are the same for all calls of this client, then the call's number. Thread-safe.
+    /// Returns a new id by which a call can be traced: 8 bytes that are the same for all calls of this client, then the call's number.
+    /// Thread-safe.
     /// </summary>
     public override ByteString NextTraceId()
     {
@@ -44,7 +45,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
     {
         var text = response switch
         {
-            // The swap has happened. The error only says that the previous value did not fit into the answer, and the caller knows that value.
+            // The swap has happened. The error only says that the previous value did not fit into the answer,
+            // and the caller knows that value.
             RawCASResponse { Succeed: true } => null,
             IErrorTextResponse r => r.Error,
             RawBatchGetResponse r => Abort(r.Pairs),
@@ -82,7 +84,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
             Problem.DiskFull =>
                 new DiskFullException($"{message}: free space on that store's disk, or make the disk larger; deletions still work"),
             Problem.Locked => new LockTimeoutException(
-                $"{message}: that transaction is still running, or its client has died and its locks expire soon; try again, or increase the timeout"),
+                $"{message}: that transaction is still running, or its client has died and its locks expire soon; "
+                    + "try again, or increase the timeout"),
             Problem.NoPd => new DeadlineExceededException(
                 $"{message}. PD needs a majority of its members: are enough of them running?"),
             Problem.NotBootstrapped => new ClusterNotReadyException($"{message}: start the stores that the cluster waits for"),

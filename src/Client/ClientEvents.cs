@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Diagnostic events of the client. It writes them to the <see cref="DiagnosticListener"/> called <see cref="ListenerName"/> while a call is running.
-/// Subscribers are called in the execution context of that call, which continues after they return.
+/// Diagnostic events of the client. It writes them to the <see cref="DiagnosticListener"/> called <see cref="ListenerName"/> while a call
+/// is running. Subscribers are called in the execution context of that call, which continues after they return.
 /// </summary>
 public static class ClientEvents
 {
@@ -12,7 +12,8 @@ public static class ClientEvents
     public const string ListenerName = "TiKvActors.Client";
 
     /// <summary>
-    /// The client has sent a write and got no answer, so the write may have taken effect. If the client sends it again, it may take effect twice.
+    /// The client has sent a write and got no answer, so the write may have taken effect. If the client sends it again,
+    /// it may take effect twice.
     /// </summary>
     public const string AnswerLost = "tikv.client.answer-lost";
 

@@ -18,7 +18,8 @@ internal readonly record struct Endpoint(string Host, int Port)
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>
     public static IReadOnlyList<Endpoint> ParseList(string list)
     {
-        var endpoints = list.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(text => Parse(text)).ToList();
+        var endpoints = list.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .Select(text => Parse(text)).ToList();
         return endpoints.Count > 0
             ? endpoints : throw new InvalidRequestException($"no endpoint in \"{list}\": write HOST:PORT[,HOST:PORT…]");
     }

@@ -35,12 +35,16 @@ public sealed partial class RawApi
     }
 
     /// <summary>
-    /// Writes several pairs. The call is not atomic: if it fails, some of the pairs may have been written. If several pairs have the same key, the last
-    /// one is written.
+    /// Writes several pairs. The call is not atomic: if it fails, some of the pairs may have been written. If several pairs have the same
+    /// key, the last one is written.
     /// </summary>
-    /// <param name="ttl">The time to live of the pairs that have none of their own, rounded up to whole seconds. Null: these pairs do not expire.</param>
+    /// <param name="ttl">
+    /// The time to live of the pairs that have none of their own, rounded up to whole seconds. Null: these pairs do not expire.
+    /// </param>
     /// <exception cref="InvalidRequestException">A key, an entry or a TTL exceeds its limit; nothing was written.</exception>
-    /// <exception cref="UndeterminedException">Answers were lost: the write may have happened for some, all or none of the keys.</exception>
+    /// <exception cref="UndeterminedException">
+    /// Answers were lost: the write may have happened for some, all or none of the keys.
+    /// </exception>
     public async Task BatchPutAsync(IReadOnlyList<RawKeyValue> pairs, TimeSpan? ttl = null, CancellationToken cancellation = default)
     {
         var seconds = TtlSeconds(ttl);
@@ -78,7 +82,9 @@ public sealed partial class RawApi
     /// Deletes several keys. The call is not atomic: if it fails, some of the keys may have been deleted. Absent keys are not an error.
     /// </summary>
     /// <exception cref="InvalidRequestException">A key is empty or too long; nothing was deleted.</exception>
-    /// <exception cref="UndeterminedException">Answers were lost: the write may have happened for some, all or none of the keys.</exception>
+    /// <exception cref="UndeterminedException">
+    /// Answers were lost: the write may have happened for some, all or none of the keys.
+    /// </exception>
     public async Task BatchDeleteAsync(IReadOnlyList<ReadOnlyMemory<byte>> keys, CancellationToken cancellation = default)
     {
         var items = ItemsOf(keys);

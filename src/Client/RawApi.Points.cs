@@ -52,7 +52,8 @@ public sealed partial class RawApi
     /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
     /// <exception cref="UndeterminedException">
-    /// The answer was lost. The client does not try again, because a second attempt might compare with the value that the first one has written.
+    /// The answer was lost. The client does not try again, because a second attempt might compare with the value that the first one
+    /// has written.
     /// </exception>
     public async Task<RawCasResult> CompareAndSwapAsync(
         ReadOnlyMemory<byte> key, byte[]? expected, ReadOnlyMemory<byte> value, TimeSpan? ttl = null,

@@ -21,8 +21,8 @@ public sealed partial class RawApi
     }
 
     /// <summary>
-    /// Computes a checksum of all keys in [start, end) and their values. An empty bound means no limit. The result may or may not include concurrent
-    /// writes.
+    /// Computes a checksum of all keys in [start, end) and their values. An empty bound means no limit. The result may or may not include
+    /// concurrent writes.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
     public async Task<RawChecksum> ChecksumAsync(

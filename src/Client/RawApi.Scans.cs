@@ -8,8 +8,8 @@ namespace TiKvActors.Client;
 public sealed partial class RawApi
 {
     /// <summary>
-    /// Returns the pairs in [start, end) in key order. An empty bound means no limit. The client loads page after page while the caller enumerates, so
-    /// the result may or may not include concurrent writes. The call timeout applies to each page.
+    /// Returns the pairs in [start, end) in key order. An empty bound means no limit. The client loads page after page while the caller
+    /// enumerates, so the result may or may not include concurrent writes. The call timeout applies to each page.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is inverted, a bound too long, or the limit not positive.</exception>
     public IAsyncEnumerable<Pair> ScanAsync(

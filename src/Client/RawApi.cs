@@ -5,7 +5,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Reads and writes raw keys, each one independently, without transactions. <see cref="TikvClient"/> describes timeouts and errors. Thread-safe.
+/// Reads and writes raw keys, each one independently, without transactions. <see cref="TikvClient"/> describes timeouts and errors.
+/// Thread-safe.
 /// </summary>
 public sealed partial class RawApi
 {

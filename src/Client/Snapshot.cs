@@ -8,8 +8,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A read-only view of the transactional keys at one timestamp: it contains everything that was committed up to then, and nothing else. If a read
-/// finds a lock, it waits as long as the lock's transaction may still commit at or before the snapshot's timestamp. Thread-safe.
+/// A read-only view of the transactional keys at one timestamp: it contains everything that was committed up to then, and nothing else. If
+/// a read finds a lock, it waits as long as the lock's transaction may still commit at or before the snapshot's timestamp. Thread-safe.
 /// <para>
 /// Garbage collection keeps the versions that a snapshot needs as long as it is read from time to time
 /// (<see cref="TikvClientOptions.MaxSnapshotIdleTime"/>). Dispose of the snapshot to release them earlier.
@@ -27,8 +27,8 @@ public sealed class Snapshot : IDisposable
     private ulong _timestamp;
 
     /// <param name="timestamp">
-    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the transaction that owns the
-    /// snapshot releases it.
+    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the transaction that owns
+    /// the snapshot releases it.
     /// </param>
     internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null, IsolationLevel isolation = IsolationLevel.Si) =>
         (_cluster, _timestamp, _options, _isolation) = (cluster, timestamp, options ?? new SnapshotOptions(), isolation);
@@ -43,7 +43,9 @@ public sealed class Snapshot : IDisposable
     /// <returns>Null if the key is absent.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     /// <exception cref="SnapshotTooOldException">Garbage collection may have removed versions that the snapshot needs.</exception>
-    /// <exception cref="LockTimeoutException">A key is locked by a transaction that may belong to the snapshot and did not finish in time.</exception>
+    /// <exception cref="LockTimeoutException">
+    /// A key is locked by a transaction that may belong to the snapshot and did not finish in time.
+    /// </exception>
     public async Task<byte[]?> GetAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
     {
         var requestKey = _cluster.RequestKey(key);
@@ -90,11 +92,13 @@ public sealed class Snapshot : IDisposable
     }
 
     /// <summary>
-    /// Returns the keys in [start, end) in order. An empty bound means no limit. The client loads page after page while the caller enumerates. The
-    /// call timeout applies to each page.
+    /// Returns the keys in [start, end) in order. An empty bound means no limit. The client loads page after page while the caller
+    /// enumerates. The call timeout applies to each page.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is inverted, a bound is too long, or the limit is not positive.</exception>
-    /// <exception cref="LockTimeoutException">A key is locked by a transaction that may belong to the snapshot and did not finish in time.</exception>
+    /// <exception cref="LockTimeoutException">
+    /// A key is locked by a transaction that may belong to the snapshot and did not finish in time.
+    /// </exception>
     public IAsyncEnumerable<Pair> ScanAsync(
         ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, ScanOptions? options = null, CancellationToken cancellation = default)
     {

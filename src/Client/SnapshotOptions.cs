@@ -7,8 +7,8 @@ public enum ReplicaRead
     Leader,
 
     /// <summary>
-    /// Voters other than the leader. They first ask the leader how far they must have applied the log, so they return the same data, one round trip
-    /// later.
+    /// Voters other than the leader. They first ask the leader how far they must have applied the log, so they return the same data, one
+    /// round trip later.
     /// </summary>
     Follower,
 
@@ -25,8 +25,8 @@ public sealed record SnapshotOptions
     public ReplicaRead ReplicaRead { get; init; }
 
     /// <summary>
-    /// Lets replicas answer without asking their leader if they are known to have everything up to the snapshot's timestamp. That is the case once
-    /// the snapshot is a few seconds old. With <see cref="ReplicaRead.Leader"/>, the client reads from any voter.
+    /// Lets replicas answer without asking their leader if they are known to have everything up to the snapshot's timestamp. That is the
+    /// case once the snapshot is a few seconds old. With <see cref="ReplicaRead.Leader"/>, the client reads from any voter.
     /// </summary>
     public bool StaleRead { get; init; }
 }

@@ -6,12 +6,12 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A client of one cluster, of TiKvActors or of TiKV itself. Create it once and keep it as long as the application runs. It serves any number of
-/// concurrent calls, which share connections and batches. Thread-safe.
+/// A client of one cluster, of TiKvActors or of TiKV itself. Create it once and keep it as long as the application runs. It serves any
+/// number of concurrent calls, which share connections and batches. Thread-safe.
 /// <para>
 /// Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A cancelled call throws an
-/// <see cref="OperationCanceledException"/>. Its inner exception is an <see cref="UndeterminedException"/> if the call was a write that may have
-/// happened.
+/// <see cref="OperationCanceledException"/>. Its inner exception is an <see cref="UndeterminedException"/> if the call was a write that may
+/// have happened.
 /// </para>
 /// </summary>
 /// <example>
@@ -54,26 +54,30 @@ public sealed class TikvClient : IAsyncDisposable
     public APIVersion ApiVersion => _cluster.Keys.ApiVersion;
 
     /// <summary>Connects to a cluster.</summary>
-    /// <param name="endpoints">The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.</param>
+    /// <param name="endpoints">
+    /// The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.
+    /// </param>
     /// <exception cref="InvalidRequestException">The endpoints are malformed, or an option does not fit the cluster.</exception>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public static async Task<TikvClient> ConnectAsync(
         string endpoints, TikvClientOptions? options = null, CancellationToken cancellation = default) =>
         new(await ClusterConnection.OpenAsync(
-            Endpoint.ParseList(endpoints), options => new GrpcTransport(options), options ?? new TikvClientOptions(), cancellation).ConfigureAwait(false));
+            Endpoint.ParseList(endpoints), options => new GrpcTransport(options), options ?? new TikvClientOptions(),
+            cancellation).ConfigureAwait(false));
 
     /// <summary>
-    /// Creates a client that manages nodes while PD is unavailable. Only those calls of <see cref="Admin"/> work whose documentation says so. Sends
-    /// nothing yet.
+    /// Creates a client that manages nodes while PD is unavailable. Only those calls of <see cref="Admin"/> work whose documentation says
+    /// so. Sends nothing yet.
     /// </summary>
     /// <param name="endpoints">The PD ports of nodes, as <c>HOST:PORT[,…]</c>.</param>
     /// <exception cref="InvalidRequestException">The endpoints are malformed.</exception>
     public static TikvClient ForNodes(string endpoints, TikvClientOptions? options = null) =>
-        new(new ClusterConnection(Endpoint.ParseList(endpoints), options => new GrpcTransport(options), options ?? new TikvClientOptions()), isConnected: false);
+        new(new ClusterConnection(Endpoint.ParseList(endpoints), options => new GrpcTransport(options), options ?? new TikvClientOptions()),
+            isConnected: false);
 
     /// <summary>
-    /// Closes the client. Waits until the locks of committed transactions are removed, then ends all calls that are still running. Their writes may or
-    /// may not have happened.
+    /// Closes the client. Waits until the locks of committed transactions are removed, then ends all calls that are still running. Their
+    /// writes may or may not have happened.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

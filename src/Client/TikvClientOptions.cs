@@ -20,29 +20,33 @@ public sealed record TikvClientOptions
     public KeyspaceId Keyspace { get; init; } = KeyspaceId.Default;
 
     /// <summary>
-    /// Translates the address of a node into the address to connect to, both as HOST:PORT. This is for clients that reach the cluster through
-    /// forwarded ports. Null: the client uses the addresses that PD returns. May be called on any thread.
+    /// Translates the address of a node into the address to connect to, both as HOST:PORT. This is for clients that reach the cluster
+    /// through forwarded ports. Null: the client uses the addresses that PD returns. May be called on any thread.
     /// </summary>
     public Func<string, string>? TranslateAddress { get; init; }
 
     /// <summary>
-    /// How long <see cref="TikvClient.ConnectAsync"/> tries to connect. The default is longer than PD takes to start on another node. If no endpoint
-    /// accepts connections, the client gives up sooner.
+    /// How long <see cref="TikvClient.ConnectAsync"/> tries to connect. The default is longer than PD takes to start on another node. If no
+    /// endpoint accepts connections, the client gives up sooner.
     /// </summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(20);
 
     /// <summary>The time limit of a call, including all its attempts and pauses. In a scan, it applies to each page.</summary>
     public TimeSpan CallTimeout { get; init; } = TimeSpan.FromSeconds(20);
 
-    /// <summary>The time limit of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another replica.</summary>
+    /// <summary>
+    /// The time limit of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another replica.
+    /// </summary>
     public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
-    /// <summary>The time limit of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a checksum or a split.</summary>
+    /// <summary>
+    /// The time limit of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a checksum or a split.
+    /// </summary>
     public TimeSpan SlowAttemptTimeout { get; init; } = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// How long the client waits for a store that shows no sign of life, or for a connection to open. This detects paused processes and network
-    /// failures early, even during calls that may take long.
+    /// How long the client waits for a store that shows no sign of life, or for a connection to open. This detects paused processes and
+    /// network failures early, even during calls that may take long.
     /// </summary>
     public TimeSpan SilenceTimeout { get; init; } = TimeSpan.FromSeconds(2);
 
@@ -50,8 +54,8 @@ public sealed record TikvClientOptions
     public TimeSpan PdAttemptTimeout { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// The time limit of one request about PD's members to a node. It is longer than the nodes' <c>tikv.meta.call-deadline</c>, so that a node can
-    /// still report why the members do not answer.
+    /// The time limit of one request about PD's members to a node. It is longer than the nodes' <c>tikv.meta.call-deadline</c>, so that a
+    /// node can still report why the members do not answer.
     /// </summary>
     public TimeSpan MembersAttemptTimeout { get; init; } = TimeSpan.FromSeconds(12);
 
@@ -59,16 +63,19 @@ public sealed record TikvClientOptions
     public int MaxBatchRequests { get; init; } = 128;
 
     /// <summary>
-    /// The maximum size in bytes of the requests in one message to a store, and of one request of a batch call. A larger request is sent in a message
-    /// of its own.
+    /// The maximum size in bytes of the requests in one message to a store, and of one request of a batch call. A larger request is sent in
+    /// a message of its own.
     /// </summary>
     public int MaxBatchBytes { get; init; } = 1 << 20;
 
-    /// <summary>The maximum number of requests that one batch call has in progress at the same time. Each request goes to one region.</summary>
+    /// <summary>
+    /// The maximum number of requests that one batch call has in progress at the same time. Each request goes to one region.
+    /// </summary>
     public int MaxParallelShares { get; init; } = 16;
 
     /// <summary>
-    /// The maximum number of requests to one store that are queued or unanswered. Further requests wait and try again, as if the store were busy.
+    /// The maximum number of requests to one store that are queued or unanswered. Further requests wait and try again,
+    /// as if the store were busy.
     /// </summary>
     public int MaxPendingRequests { get; init; } = 65_536;
 
@@ -76,7 +83,8 @@ public sealed record TikvClientOptions
     public int ScanPagePairs { get; init; } = 4096;
 
     /// <summary>
-    /// The intended size of a scan's pages in bytes. The client derives the number of pairs in the next page from the sizes that it has seen so far.
+    /// The intended size of a scan's pages in bytes. The client derives the number of pairs in the next page from the sizes that it has
+    /// seen so far.
     /// </summary>
     public int ScanPageBytes { get; init; } = 4 << 20;
 
@@ -84,20 +92,23 @@ public sealed record TikvClientOptions
     public int RegionsPerLoad { get; init; } = 64;
 
     /// <summary>
-    /// How long a transaction's locks last without a heartbeat from its client. Other clients may then roll the transaction back. The client of a
-    /// pessimistic or large transaction sends two heartbeats within this time.
+    /// How long a transaction's locks last without a heartbeat from its client. Other clients may then roll the transaction back. The
+    /// client of a pessimistic or large transaction sends two heartbeats within this time.
     /// </summary>
     public TimeSpan LockTtl { get; init; } = TimeSpan.FromSeconds(20);
 
-    /// <summary>Like <see cref="LockTtl"/>, but for small optimistic transactions while they commit. The client sends no heartbeats for them.</summary>
+    /// <summary>
+    /// Like <see cref="LockTtl"/>, but for small optimistic transactions while they commit. The client sends no heartbeats for them.
+    /// </summary>
     public TimeSpan ShortLockTtl { get; init; } = TimeSpan.FromSeconds(3);
 
     /// <summary>How long the client sends heartbeats for a transaction. Afterwards, its locks expire.</summary>
     public TimeSpan MaxTransactionTime { get; init; } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// The age at which the client registers a transaction, scan or snapshot with PD, so that garbage collection keeps the versions that it reads. If
-    /// the client dies, the registration expires after three times this period. Must be well below the cluster's <c>tikv.gc.life-time</c>.
+    /// The age at which the client registers a transaction, scan or snapshot with PD, so that garbage collection keeps the versions that it
+    /// reads. If the client dies, the registration expires after three times this period. Must be well below the cluster's
+    /// <c>tikv.gc.life-time</c>.
     /// </summary>
     public TimeSpan RegisterAfter { get; init; } = TimeSpan.FromMinutes(1);
 

@@ -30,8 +30,8 @@ public sealed class ServerIsBusyException(string message, Exception? inner = nul
 public sealed class LockTimeoutException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
 
 /// <summary>
-/// The leader of a region had no disk space for more data until the call timed out. Reads and deletions still work there. Writes work again as soon
-/// as there is space.
+/// The leader of a region had no disk space for more data until the call timed out. Reads and deletions still work there. Writes work again
+/// as soon as there is space.
 /// </summary>
 public sealed class DiskFullException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
 

@@ -7,7 +7,9 @@ namespace TiKvActors.Client;
 /// <summary>The TLS settings of a client, with PEM files that are read once, when the client connects.</summary>
 public sealed record TikvTlsOptions
 {
-    /// <summary>The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine trusts.</summary>
+    /// <summary>
+    /// The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine trusts.
+    /// </summary>
     public string? AuthorityFile { get; init; }
 
     /// <summary>The file with the client's own certificate, for servers that ask for one. Needs <see cref="KeyFile"/>.</summary>
@@ -26,7 +28,9 @@ public sealed record TikvTlsOptions
         return authorities.Count > 0 ? authorities : throw new InvalidRequestException($"{file} contains no certificate in PEM format");
     }
 
-    /// <returns>The client's certificate, and the intermediate certificates that follow it in the file: a server may know only the root.</returns>
+    /// <returns>
+    /// The client's certificate, and the intermediate certificates that follow it in the file: a server may know only the root.
+    /// </returns>
     /// <exception cref="InvalidRequestException">One of the two files is missing, or they do not match.</exception>
     internal SslStreamCertificateContext? LoadCertificate()
     {

@@ -6,14 +6,18 @@ namespace TiKvActors.Client;
 public sealed partial class Transaction
 {
     /// <summary>
-    /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR UPDATE in SQL. A pessimistic
-    /// transaction locks the keys now and reads their latest values, which may be newer than its snapshot; its later reads return these values, too.
-    /// An optimistic transaction reads its snapshot, and its commit fails if one of the keys has changed since.
+    /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR UPDATE in SQL. A
+    /// pessimistic transaction locks the keys now and reads their latest values, which may be newer than its snapshot; its later reads
+    /// return these values, too. An optimistic transaction reads its snapshot, and its commit fails if one of the keys has changed since.
     /// </summary>
-    /// <param name="wait">How long to wait for the locks of other transactions. 0: not at all. Null: up to <see cref="TikvClientOptions.CallTimeout"/>.</param>
+    /// <param name="wait">
+    /// How long to wait for the locks of other transactions. 0: not at all. Null: up to <see cref="TikvClientOptions.CallTimeout"/>.
+    /// </param>
     /// <returns>The value of each key, in the order of the keys; null for absent keys.</returns>
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
-    /// <exception cref="LockTimeoutException">Another transaction held one of the keys for too long. This call has locked none of them.</exception>
+    /// <exception cref="LockTimeoutException">
+    /// Another transaction held one of the keys for too long. This call has locked none of them.
+    /// </exception>
     /// <exception cref="TxnRetryableException">
     /// The keys could not be locked, for example because of a deadlock. The transaction is rolled back.
     /// </exception>

@@ -5,7 +5,9 @@ namespace TiKvActors.Client;
 
 public sealed partial class Transaction
 {
-    /// <summary>Reads the value of a key, as the transaction has written or locked it; any other key is read from the transaction's snapshot.</summary>
+    /// <summary>
+    /// Reads the value of a key, as the transaction has written or locked it; any other key is read from the transaction's snapshot.
+    /// </summary>
     /// <returns>Null if the key is absent.</returns>
     /// <inheritdoc cref="Snapshot.GetAsync"/>
     public async Task<byte[]?> GetAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
@@ -41,8 +43,8 @@ public sealed partial class Transaction
     }
 
     /// <summary>
-    /// Returns the pairs in [start, end) in key order, including the transaction's own writes. An empty bound means no limit. Writes that the
-    /// transaction makes during the scan may be missing from the result.
+    /// Returns the pairs in [start, end) in key order, including the transaction's own writes. An empty bound means no limit. Writes that
+    /// the transaction makes during the scan may be missing from the result.
     /// </summary>
     /// <inheritdoc cref="Snapshot.ScanAsync"/>
     public IAsyncEnumerable<Pair> ScanAsync(

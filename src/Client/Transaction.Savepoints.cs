@@ -22,8 +22,8 @@ public sealed partial class Transaction
     }
 
     /// <summary>
-    /// Undoes all writes since the savepoint. The savepoint can be used again. A pessimistic transaction keeps its locks. An optimistic transaction
-    /// keeps only the lock of its <see cref="PrimaryKey"/>. The snapshot does not change.
+    /// Undoes all writes since the savepoint. The savepoint can be used again. A pessimistic transaction keeps its locks. An optimistic
+    /// transaction keeps only the lock of its <see cref="PrimaryKey"/>. The snapshot does not change.
     /// </summary>
     /// <exception cref="ArgumentException">
     /// The savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint.
@@ -34,7 +34,8 @@ public sealed partial class Transaction
         var index = _savepoints.IndexOf(savepoint);
         if (index < 0)
             throw new ArgumentException(
-                "the savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint", nameof(savepoint));
+                "the savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint",
+                nameof(savepoint));
         _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
         _writes.Restore(savepoint.Mark);
     }

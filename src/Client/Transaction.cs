@@ -7,9 +7,9 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A transaction with snapshot isolation. It reads its own writes and a snapshot, and writes everything or nothing. It fails with a conflict if another
-/// transaction has, since the snapshot, written a key that this one writes or locks. Not thread-safe: make one call at a time. Disposing of the
-/// transaction without a commit rolls it back.
+/// A transaction with snapshot isolation. It reads its own writes and a snapshot, and writes everything or nothing. It fails with a
+/// conflict if another transaction has, since the snapshot, written a key that this one writes or locks. Not thread-safe: make one call at
+/// a time. Disposing of the transaction without a commit rolls it back.
 /// </summary>
 public sealed partial class Transaction : IAsyncDisposable
 {
@@ -44,8 +44,8 @@ public sealed partial class Transaction : IAsyncDisposable
     public ulong? CommitTimestamp { get; private set; }
 
     /// <summary>
-    /// The first key that the transaction has written or locked; null if there is none. The record of this key decides whether the transaction is
-    /// committed (<see cref="TransactionApi.FindOutcomeAsync"/>).
+    /// The first key that the transaction has written or locked; null if there is none. The record of this key decides whether the
+    /// transaction is committed (<see cref="TransactionApi.FindOutcomeAsync"/>).
     /// </summary>
     public byte[]? PrimaryKey => Primary is { } primary ? _cluster.Keys.ToUserKey(primary).ToArray() : null;
 
@@ -58,7 +58,9 @@ public sealed partial class Transaction : IAsyncDisposable
     /// <summary>Writes a key, whether it exists or not.</summary>
     /// <exception cref="InvalidRequestException">The key or the entry exceeds its limit.</exception>
     /// <exception cref="TxnTooLargeException">The transaction would exceed the limits in <see cref="TikvClientOptions"/>.</exception>
-    /// <exception cref="TxnRetryableException">Only in pessimistic transactions: the key cannot be locked, and the transaction is rolled back.</exception>
+    /// <exception cref="TxnRetryableException">
+    /// Only in pessimistic transactions: the key cannot be locked, and the transaction is rolled back.
+    /// </exception>
     public async Task PutAsync(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, CancellationToken cancellation = default)
     {
         var requestKey = await BeforeWriteAsync(key, value.Length, cancellation).ConfigureAwait(false);
@@ -77,16 +79,19 @@ public sealed partial class Transaction : IAsyncDisposable
     {
         var requestKey = await BeforeWriteAsync(key, value.Length, cancellation).ConfigureAwait(false);
         if (!_writes.TryInsert(requestKey, ByteString.CopyFrom(value.Span)))
-            throw new KeyExistsException($"key {KeyText.Brief(key.Span)} already exists: use put to overwrite it, or insert another key", key.ToArray());
+            throw new KeyExistsException(
+                $"key {KeyText.Brief(key.Span)} already exists: use put to overwrite it, or insert another key", key.ToArray());
     }
 
-    /// <summary>Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the commit fails.</summary>
+    /// <summary>
+    /// Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the commit fails.
+    /// </summary>
     /// <exception cref="TxnRetryableException">Nothing was written; run the transaction again.</exception>
     /// <exception cref="KeyExistsException">Nothing was written.</exception>
     /// <exception cref="DeadlineExceededException">Nothing was written.</exception>
     /// <exception cref="UndeterminedException">
-    /// It is unknown whether everything was written or nothing. An answer was lost, and the client could not find out the outcome: the store that knows
-    /// it is unavailable, or the transaction is so old that garbage collection may have removed its records.
+    /// It is unknown whether everything was written or nothing. An answer was lost, and the client could not find out the outcome: the
+    /// store that knows it is unavailable, or the transaction is so old that garbage collection may have removed its records.
     /// </exception>
     public async Task CommitAsync(CancellationToken cancellation = default)
     {
@@ -172,8 +177,8 @@ public sealed partial class Transaction : IAsyncDisposable
     }
 
     /// <exception cref="TxnRetryableException">
-    /// The error that rolled the transaction back before its commit. It is thrown again, because an application that has caught it must not believe
-    /// that the transaction was committed.
+    /// The error that rolled the transaction back before its commit. It is thrown again, because an application that has caught it must not
+    /// believe that the transaction was committed.
     /// </exception>
     internal void ThrowIfFailed()
     {

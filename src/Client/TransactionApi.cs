@@ -6,8 +6,9 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Runs transactions over any keys of a cluster, with snapshot isolation. Transactional keys are separate from the keys of <see cref="RawApi"/>.
-/// <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be open at the same time. Thread-safe.
+/// Runs transactions over any keys of a cluster, with snapshot isolation. Transactional keys are separate from the keys of
+/// <see cref="RawApi"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be open at the same time.
+/// Thread-safe.
 /// </summary>
 public sealed class TransactionApi
 {
@@ -15,7 +16,9 @@ public sealed class TransactionApi
 
     internal TransactionApi(TxnCluster cluster) => _cluster = cluster;
 
-    /// <summary>Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another timestamp.</summary>
+    /// <summary>
+    /// Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another timestamp.
+    /// </summary>
     public async Task<Transaction> BeginAsync(TransactionOptions? options = null, CancellationToken cancellation = default)
     {
         options ??= new TransactionOptions();
@@ -39,10 +42,12 @@ public sealed class TransactionApi
     }
 
     /// <summary>
-    /// Returns a snapshot of an earlier state, which any replica may serve (<see cref="SnapshotOptions.StaleRead"/>). These are the cheapest reads.
-    /// They also work while the leader of a region is far away or missing.
+    /// Returns a snapshot of an earlier state, which any replica may serve (<see cref="SnapshotOptions.StaleRead"/>). These are the
+    /// cheapest reads. They also work while the leader of a region is far away or missing.
     /// </summary>
-    /// <param name="age">How old the state is; not negative. Replicas are a few seconds behind, so reads of a more recent state go to the leaders.</param>
+    /// <param name="age">
+    /// How old the state is; not negative. Replicas are a few seconds behind, so reads of a more recent state go to the leaders.
+    /// </param>
     public async Task<Snapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellation = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
@@ -60,20 +65,24 @@ public sealed class TransactionApi
     }
 
     /// <summary>
-    /// Returns a view whose reads never wait for locks. Each read returns the latest committed values, so two reads may see different states
-    /// (isolation level read committed).
+    /// Returns a view whose reads never wait for locks. Each read returns the latest committed values, so two reads may see different
+    /// states (isolation level read committed).
     /// </summary>
     public Snapshot ReadCommitted() => new(_cluster, ulong.MaxValue, isolation: IsolationLevel.Rc);
 
     /// <summary>
-    /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another client. If it is not decided yet,
-    /// this call rolls it back, so the answer is final.
+    /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another client. If it is not
+    /// decided yet, this call rolls it back, so the answer is final.
     /// </summary>
     /// <param name="startTimestamp">The start timestamp of the transaction.</param>
-    /// <param name="primaryKey">The transaction's <see cref="Transaction.PrimaryKey"/>. With any other key, the answer may be wrong.</param>
+    /// <param name="primaryKey">
+    /// The transaction's <see cref="Transaction.PrimaryKey"/>. With any other key, the answer may be wrong.
+    /// </param>
     /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
-    /// <exception cref="UndeterminedException">The transaction began so long ago that its records may have been removed by garbage collection.</exception>
+    /// <exception cref="UndeterminedException">
+    /// The transaction began so long ago that its records may have been removed by garbage collection.
+    /// </exception>
     public async Task<ulong?> FindOutcomeAsync(
         ulong startTimestamp, ReadOnlyMemory<byte> primaryKey, CancellationToken cancellation = default)
     {
@@ -83,7 +92,9 @@ public sealed class TransactionApi
         return status.State == TxnState.Committed ? status.CommitTs : null;
     }
 
-    /// <summary>Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins before all keys.</summary>
+    /// <summary>
+    /// Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins before all keys.
+    /// </summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public async Task<ReadOnlyMemory<byte>> FindRegionStartAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
     {
@@ -93,12 +104,12 @@ public sealed class TransactionApi
     }
 
     /// <summary>
-    /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with others, it runs again with a new
-    /// snapshot, until the call timeout is over. It does not run again if <paramref name="options"/> set its start timestamp. Transactions of this
-    /// client that have conflicted over the same key run one after the other.
+    /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with others, it runs again
+    /// with a new snapshot, until the call timeout is over. It does not run again if <paramref name="options"/> set its start timestamp.
+    /// Transactions of this client that have conflicted over the same key run one after the other.
     /// <para>
-    /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may commit or roll back by itself.
-    /// After a commit, or if the outcome of a commit is unknown, it does not run again.
+    /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may commit or roll back
+    /// by itself. After a commit, or if the outcome of a commit is unknown, it does not run again.
     /// </para>
     /// </summary>
     /// <returns>The result of the run that was committed.</returns>

@@ -1,8 +1,8 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The transaction had no effect and never will. Run it again from the beginning, including its reads; <see cref="TransactionApi.RunAsync"/> does
-/// that.
+/// The transaction had no effect and never will. Run it again from the beginning, including its reads;
+/// <see cref="TransactionApi.RunAsync"/> does that.
 /// </summary>
 public abstract class TxnRetryableException(string message) : TikvException(message);
 
@@ -19,10 +19,12 @@ public sealed class WriteConflictException(string message, byte[] key, ulong con
 }
 
 /// <summary>
-/// Several transactions waited for each other, and this one was ended to resolve the deadlock. To avoid deadlocks, lock keys in the same order
-/// everywhere.
+/// Several transactions waited for each other, and this one was ended to resolve the deadlock. To avoid deadlocks, lock keys in the same
+/// order everywhere.
 /// </summary>
-/// <param name="cycle">Which transaction waited for which one, beginning with this transaction; empty if the store did not report it.</param>
+/// <param name="cycle">
+/// Which transaction waited for which one, beginning with this transaction; empty if the store did not report it.
+/// </param>
 public sealed class DeadlockException(string message, IReadOnlyList<LockWait> cycle) : TxnRetryableException(message)
 {
     /// <summary>The transactions that waited for each other, beginning with this one; empty if the store did not report them.</summary>
@@ -39,8 +41,9 @@ public sealed record LockWait(ulong Transaction, ulong WaitsFor, byte[] Key);
 public sealed class TxnAbortedException(string message) : TxnRetryableException(message);
 
 /// <summary>
-/// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was written. Begin again with a new
-/// snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a barrier (<see cref="AdminApi.SetGcBarrierAsync"/>).
+/// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was written. Begin again
+/// with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a barrier
+/// (<see cref="AdminApi.SetGcBarrierAsync"/>).
 /// </summary>
 public sealed class SnapshotTooOldException(string message) : TikvException(message);
 
@@ -51,5 +54,7 @@ public sealed class KeyExistsException(string message, byte[] key) : TikvExcepti
     public byte[] Key { get; } = key;
 }
 
-/// <summary>The transaction has more keys or bytes than one transaction may write. Nothing was written. Split it into several transactions.</summary>
+/// <summary>
+/// The transaction has more keys or bytes than one transaction may write. Nothing was written. Split it into several transactions.
+/// </summary>
 public sealed class TxnTooLargeException(string message) : TikvException(message);

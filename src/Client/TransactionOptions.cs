@@ -4,15 +4,16 @@ namespace TiKvActors.Client;
 public sealed record TransactionOptions
 {
     /// <summary>
-    /// True (pessimistic): each write locks its key at once and waits for the locks of other transactions. Conflicts then show at the write and not
-    /// at the commit. This is better if many transactions write the same keys. False (optimistic): the client sends no writes before the commit.
+    /// True (pessimistic): each write locks its key at once and waits for the locks of other transactions. Conflicts then show at the write
+    /// and not at the commit. This is better if many transactions write the same keys. False (optimistic): the client sends no writes
+    /// before the commit.
     /// </summary>
     public bool Pessimistic { get; init; }
 
     /// <summary>
-    /// The timestamp of the snapshot, from PD. Null: now. The transaction conflicts with all writes of its keys that were committed later. The
-    /// timestamp also identifies the transaction: two transactions that write must not have the same one, because stores would take them for a single
-    /// transaction.
+    /// The timestamp of the snapshot, from PD. Null: now. The transaction conflicts with all writes of its keys that were committed later.
+    /// The timestamp also identifies the transaction: two transactions that write must not have the same one, because stores would take
+    /// them for a single transaction.
     /// </summary>
     public ulong? StartTimestamp { get; init; }
 }

@@ -5,7 +5,9 @@ using TiKvActors.Grpc.Services;
 
 namespace TiKvActors.Grpc;
 
-/// <summary>gzip that refuses a message as soon as its inflated part exceeds a limit. The gRPC package limits only the compressed length.</summary>
+/// <summary>
+/// gzip that refuses a message as soon as its inflated part exceeds a limit. The gRPC package limits only the compressed length.
+/// </summary>
 internal sealed class BoundedGzip(int maxBytes) : ICompressionProvider
 {
     private readonly GzipCompressionProvider _gzip = new(CompressionLevel.Fastest);
@@ -46,7 +48,8 @@ internal sealed class BoundedGzip(int maxBytes) : ICompressionProvider
                 _read += read;
                 return _read <= maxBytes
                     ? read
-                    : throw RpcErrors.Of(StatusCode.ResourceExhausted, $"received message larger than {maxBytes} bytes after decompression");
+                    : throw RpcErrors.Of(
+                        StatusCode.ResourceExhausted, $"received message larger than {maxBytes} bytes after decompression");
             }
             catch (InvalidDataException e)
             {

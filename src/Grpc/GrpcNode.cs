@@ -20,8 +20,8 @@ using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 namespace TiKvActors.Grpc;
 
 /// <summary>
-/// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open at once, but calls to TiKV and PD fail
-/// with UNAVAILABLE until the node can answer them quickly (<see cref="Serving"/>). Thread-safe.
+/// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open at once, but calls to TiKV and
+/// PD fail with UNAVAILABLE until the node can answer them quickly (<see cref="Serving"/>). Thread-safe.
 /// </summary>
 public sealed class GrpcNode : IAsyncDisposable
 {
@@ -31,7 +31,8 @@ public sealed class GrpcNode : IAsyncDisposable
     private static readonly TimeSpan _startTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The same for a store that was part of a cluster before. Clients that know its regions don't need PD, and PD may run on stores that are down.
+    /// The same for a store that was part of a cluster before. Clients that know its regions don't need PD, and PD may run on stores that
+    /// are down.
     /// </summary>
     private static readonly TimeSpan _knownStoreStartTimeout = TimeSpan.FromSeconds(1);
 
@@ -84,7 +85,8 @@ public sealed class GrpcNode : IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes the ports. If the node has handed over its regions, the store's port stays open for as long as clients need it to learn of the new leaders.
+    /// Closes the ports. If the node has handed over its regions, the store's port stays open for as long as clients need it to learn of
+    /// the new leaders.
     /// </summary>
     public ValueTask DisposeAsync()
     {
@@ -92,7 +94,9 @@ public sealed class GrpcNode : IAsyncDisposable
             return new ValueTask(_closed ??= CloseAsync());
     }
 
-    /// <summary>Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD names.</summary>
+    /// <summary>
+    /// Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD names.
+    /// </summary>
     /// <returns>host:port of each. Empty if PD did not answer in time.</returns>
     public async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
     {

@@ -17,7 +17,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static readonly TimeSpan _firstBytesTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// How long calls under way may still take when the server stops. Their deadlines may be far away, and the actors that should answer may be gone.
+    /// How long calls under way may still take when the server stops. Their deadlines may be far away, and the actors that should answer
+    /// may be gone.
     /// </summary>
     private static readonly TimeSpan _lastAnswersTimeout = TimeSpan.FromSeconds(2);
 
@@ -92,7 +93,8 @@ internal sealed class GrpcServer : IAsyncDisposable
 
         // The gRPC package finds only the descriptions of services that it has bound itself.
         var described = services.Select(s => s.Descriptor).Append(global::Grpc.Health.V1.Health.Descriptor)
-            .Append(global::Grpc.Reflection.V1.ServerReflection.Descriptor).Append(global::Grpc.Reflection.V1Alpha.ServerReflection.Descriptor)
+            .Append(global::Grpc.Reflection.V1.ServerReflection.Descriptor)
+            .Append(global::Grpc.Reflection.V1Alpha.ServerReflection.Descriptor)
             .ToList();
         container.AddSingleton(new ReflectionServiceImpl(described));
         container.AddSingleton(new ReflectionV1ServiceImpl(described));

@@ -17,7 +17,8 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
     }
 
     /// <summary>
-    /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can make it allocate gigabytes.
+    /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can make it
+    /// allocate gigabytes.
     /// </summary>
     private sealed class Binder(ServerServiceDefinition.Builder definition, StreamEnds ends) : ServiceBinderBase
     {
@@ -55,7 +56,8 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
             }
             catch (InvalidDataException e)
             {
-                throw new RpcException(new Status(StatusCode.Internal, $"a message of {context.PayloadLength} bytes cannot be parsed: {e.Message}"));
+                throw new RpcException(
+                    new Status(StatusCode.Internal, $"a message of {context.PayloadLength} bytes cannot be parsed: {e.Message}"));
             }
         }
     }

@@ -4,22 +4,25 @@ using TiKvActors.Grpc.Services;
 namespace TiKvActors.Grpc;
 
 /// <summary>
-/// Ends streams when the server stops, which would otherwise wait for them. Clients then open new streams on other nodes. Handlers write to a stream
-/// without a cancellation token: if such a token is cancelled, the gRPC package resets the stream, and the client gets no status.
+/// Ends streams when the server stops, which would otherwise wait for them. Clients then open new streams on other nodes. Handlers write to
+/// a stream without a cancellation token: if such a token is cancelled, the gRPC package resets the stream, and the client gets no status.
 /// </summary>
 internal sealed class StreamEnds(CancellationToken stopping)
 {
-    public ServerStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(ServerStreamingServerMethod<TRequest, TResponse> handler)
+    public ServerStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
+        ServerStreamingServerMethod<TRequest, TResponse> handler)
         where TRequest : class
         where TResponse : class =>
         (request, responses, context) => RunAsync(context, call => WithoutResult(handler(request, responses, call)));
 
-    public ClientStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(ClientStreamingServerMethod<TRequest, TResponse> handler)
+    public ClientStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
+        ClientStreamingServerMethod<TRequest, TResponse> handler)
         where TRequest : class
         where TResponse : class =>
         (requests, context) => RunAsync(context, call => handler(requests, call));
 
-    public DuplexStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(DuplexStreamingServerMethod<TRequest, TResponse> handler)
+    public DuplexStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
+        DuplexStreamingServerMethod<TRequest, TResponse> handler)
         where TRequest : class
         where TResponse : class =>
         (requests, responses, context) => RunAsync(context, call => WithoutResult(handler(requests, responses, call)));

@@ -10,8 +10,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Grpc;
 
 /// <summary>
-/// Makes the calls with which clients begin, before clients are served. The first calls of a process take longer, because their code is compiled
-/// then, and some clients give up after 200 ms. Nothing is written.
+/// Makes the calls with which clients begin, before clients are served. The first calls of a process take longer, because their code is
+/// compiled then, and some clients give up after 200 ms. Nothing is written.
 /// </summary>
 internal static class WarmUp
 {
@@ -77,14 +77,15 @@ internal static class WarmUp
         var header = new RequestHeader { ClusterId = members?.Header?.ClusterId ?? 0 };
         await AnswerAsync(o => FirstAsync(pd.Tso(o), new TsoRequest { Header = header, Count = 1 })).ConfigureAwait(false);
         await AnswerAsync(o => FirstAsync(pd.QueryRegion(o), new QueryRegionRequest { Header = header })).ConfigureAwait(false);
-        var found = await AnswerAsync(o => pd.GetRegionAsync(new GetRegionRequest { Header = header }, o).ResponseAsync).ConfigureAwait(false);
+        var found = await AnswerAsync(
+            o => pd.GetRegionAsync(new GetRegionRequest { Header = header }, o).ResponseAsync).ConfigureAwait(false);
         var ask = new GetStoreRequest { Header = header, StoreId = found?.Leader?.StoreId ?? 0 };
         await AnswerAsync(o => pd.GetStoreAsync(ask, o).ResponseAsync).ConfigureAwait(false);
 
         var key = new RawKeySpace(mode, KeyspaceId.Default).ToRequestKey("tkv"u8);
         var get = new RawGetRequest { Context = new Context { ApiVersion = mode }, Key = key };
-        // This region doesn't exist, so the write is refused. A write that succeeded would decide whether a new cluster of API mode v1 has raw or
-        // transactional keys.
+        // This region doesn't exist, so the write is refused. A write that succeeded would decide whether a new cluster of API mode v1 has
+        // raw or transactional keys.
         var nowhere = new Context { ApiVersion = mode, RegionId = ulong.MaxValue, RegionEpoch = new RegionEpoch(), Peer = found?.Leader };
         var put = new RawPutRequest { Context = nowhere, Key = key, Value = key };
         await AnswerAsync(o => store.RawGetAsync(get, o).ResponseAsync).ConfigureAwait(false);

@@ -15,6 +15,7 @@ public sealed class ClientAccess(GrpcNode node, TikvClientOptions ownOptions)
         options ??= ownOptions;
         return await node.FindPdAsync(options.ConnectTimeout, cancellation).ConfigureAwait(false) is { Count: > 0 } endpoints
             ? await TikvClient.ConnectAsync(string.Join(',', endpoints), options, cancellation).ConfigureAwait(false)
-            : throw new ConnectionFailedException("PD does not answer this node, or no PD node has ports for gRPC clients (tikv.grpc.enabled)");
+            : throw new ConnectionFailedException(
+                "PD does not answer this node, or no PD node has ports for gRPC clients (tikv.grpc.enabled)");
     }
 }

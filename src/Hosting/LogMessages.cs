@@ -13,5 +13,6 @@ internal static class LogMessages
         sessionCount, timeout.TotalSeconds);
 
     public static void RequestFailed(this ILoggingAdapter log, string request, string sessionId, Exception cause) =>
-        log.Error(cause, "TKA803 {Request} of transaction session {SessionId} failed unexpectedly: {Reason}", request, sessionId, cause.Message);
+        log.Error(
+            cause, "TKA803 {Request} of transaction session {SessionId} failed unexpectedly: {Reason}", request, sessionId, cause.Message);
 }

@@ -18,7 +18,9 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
     /// <summary>The reasons why PD refuses the store, or the meta group the member. Empty if there is none, or no response yet.</summary>
     public IReadOnlyList<string> Refusals { get; init; } = [];
 
-    /// <summary>The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if there is none.</summary>
+    /// <summary>
+    /// The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if there is none.
+    /// </summary>
     public string Obstacle { get; init; } = "";
 
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(1);
@@ -32,9 +34,12 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
         StorageOpen ? null : "the store is not open",
         MemberUp ? null
             : Obstacle.Length > 0 ? $"not a member of the cluster: {Obstacle}"
-            : "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; later, a majority is enough)",
+            : "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
+                + "later, a majority is enough)",
         PdKnown ? null : "PD does not answer",
-        PdKnown && !Accepted && Refusals.Count == 0 ? "PD has not registered the node's store yet, or the meta group has not accepted its member" : null,
+        PdKnown && !Accepted && Refusals.Count == 0
+            ? "PD has not registered the node's store yet, or the meta group has not accepted its member"
+            : null,
         .. Refusals,
     ]).OfType<string>());
 
@@ -58,7 +63,8 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
         };
         if (!now.IsReady)
             return now;
-        var status = await AskPdAsync<GetStoreStatusResponse>(system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
+        var status = await AskPdAsync<GetStoreStatusResponse>(
+            system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
         return now with { Warnings = status?.Replication?.Warnings ?? [] };
     }
 

@@ -15,8 +15,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Runs a node in this process. The node is an actor system. If that can no longer be a member of its cluster, for example because other nodes
-/// removed it while the process was paused, this class restarts it with the same directory and address. Thread-safe.
+/// Runs a node in this process. The node is an actor system. If that can no longer be a member of its cluster, for example because other
+/// nodes removed it while the process was paused, this class restarts it with the same directory and address. Thread-safe.
 /// </summary>
 public sealed class TikvHost : IAsyncDisposable
 {
@@ -44,11 +44,12 @@ public sealed class TikvHost : IAsyncDisposable
     public ActorSystem System => _system;
 
     /// <summary>
-    /// Completes when the node has stopped for good. It completes without an exception after <see cref="StopAsync"/>, and if the actor system has
-    /// shut down by itself, for example because an administrator made the node leave the cluster.
+    /// Completes when the node has stopped for good. It completes without an exception after <see cref="StopAsync"/>, and if the actor
+    /// system has shut down by itself, for example because an administrator made the node leave the cluster.
     /// </summary>
     /// <exception cref="StorageException">
-    /// The store's files are damaged, the store was removed from its cluster, or the directory belongs to another cluster. The node stays stopped.
+    /// The store's files are damaged, the store was removed from its cluster, or the directory belongs to another cluster.
+    /// The node stays stopped.
     /// </exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
@@ -79,7 +80,9 @@ public sealed class TikvHost : IAsyncDisposable
     /// The result of <see cref="TikvNodeOptions.ToConfig"/>, or an application's own configuration with the reference configurations as
     /// fallback.
     /// </param>
-    /// <returns>The node, once its engines are open. Other nodes may still be missing, and the node may not be a member of the cluster yet.</returns>
+    /// <returns>
+    /// The node, once its engines are open. Other nodes may still be missing, and the node may not be a member of the cluster yet.
+    /// </returns>
     /// <exception cref="StorageException">The data directory cannot be used.</exception>
     /// <exception cref="ConfigurationException">
     /// A setting is missing, malformed or out of range, or a port would have no TLS where that isn't allowed.
@@ -105,7 +108,8 @@ public sealed class TikvHost : IAsyncDisposable
             {
                 // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
                 var clients = await Task.Factory.StartNew(
-                        () => GrpcNode.StartAsync(() => host._system, grpc), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+                        () => GrpcNode.StartAsync(() => host._system, grpc), CancellationToken.None,
+                        TaskCreationOptions.LongRunning, TaskScheduler.Default)
                     .Unwrap().ConfigureAwait(false);
                 host.Clients = clients;
                 host.Access = new ClientAccess(clients, new TikvClientOptions { Tls = grpc.Common.Tls.ForClients() });

@@ -8,8 +8,8 @@ using TiKvActors.Hosting.Sessions;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The options of a node. All other settings are HOCON: set them in <see cref="TikvNodeOptions.Config"/>. The file for the node's roles (in hocon/) and the
-/// reference.conf files have the defaults.
+/// The options of a node. All other settings are HOCON: set them in <see cref="TikvNodeOptions.Config"/>. The file for the node's roles (in
+/// hocon/) and the reference.conf files have the defaults.
 /// </summary>
 public sealed record TikvNodeOptions
 {
@@ -24,7 +24,9 @@ public sealed record TikvNodeOptions
     /// <summary>The name or address under which other nodes and clients reach this node, and on which it listens.</summary>
     public string Host { get; init; } = "127.0.0.1";
 
-    /// <summary>The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role client.</summary>
+    /// <summary>
+    /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role client.
+    /// </summary>
     public int Port { get; init; } = 2551;
 
     /// <summary>The port that other nodes connect to, if it differs from <see cref="Port"/>, for example behind a port mapping.</summary>
@@ -40,8 +42,8 @@ public sealed record TikvNodeOptions
     public string? ApiMode { get; init; }
 
     /// <summary>
-    /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the number of PD nodes, but at most
-    /// three.
+    /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the number of PD nodes,
+    /// but at most three.
     /// </summary>
     public int? InitialStores { get; init; }
 

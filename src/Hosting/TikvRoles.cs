@@ -20,6 +20,7 @@ public static class TikvRoles
         Pd => "pd.conf",
         Store => "store.conf",
         Client => "client.conf",
-        var other => throw new ArgumentException($"the roles \"{other}\" are not allowed: choose pd,store (the default), pd, store or client"),
+        var other =>
+            throw new ArgumentException($"the roles \"{other}\" are not allowed: choose pd,store (the default), pd, store or client"),
     };
 }

@@ -5,8 +5,8 @@ namespace TiKvActors.Hosting;
 
 /// <summary>
 /// Runs a node as a service of an application
-/// (<see cref="TikvServices.AddTiKvActors(Microsoft.Extensions.DependencyInjection.IServiceCollection, TikvNodeOptions)"/>). If the node stops, for
-/// example because an administrator made it leave the cluster, the application stops, too. Thread-safe once started.
+/// (<see cref="TikvServices.AddTiKvActors(Microsoft.Extensions.DependencyInjection.IServiceCollection, TikvNodeOptions)"/>). If the node
+/// stops, for example because an administrator made it leave the cluster, the application stops, too. Thread-safe once started.
 /// </summary>
 public sealed class TikvService : IHostedService, IAsyncDisposable
 {
@@ -59,9 +59,10 @@ public sealed class TikvService : IHostedService, IAsyncDisposable
     /// <param name="options">Null for the options with which the node itself connects to its cluster.</param>
     /// <exception cref="InvalidOperationException">The node does not serve gRPC clients.</exception>
     /// <inheritdoc cref="TikvClient.ConnectAsync"/>
-    public Task<TikvClient> ConnectAsync(TikvClientOptions? options = null, CancellationToken cancellation = default) => Host.Access is { } access
-        ? access.ConnectAsync(options, cancellation)
-        : throw new InvalidOperationException("the node has no ports for gRPC clients (tikv.grpc.enabled = off)");
+    public Task<TikvClient> ConnectAsync(TikvClientOptions? options = null, CancellationToken cancellation = default) =>
+        Host.Access is { } access
+            ? access.ConnectAsync(options, cancellation)
+            : throw new InvalidOperationException("the node has no ports for gRPC clients (tikv.grpc.enabled = off)");
 
     public ValueTask DisposeAsync() => _host?.DisposeAsync() ?? ValueTask.CompletedTask;
 

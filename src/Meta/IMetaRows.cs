@@ -1,8 +1,8 @@
 namespace TiKvActors.Meta;
 
 /// <summary>
-/// The rows that the meta group's state machine reads and changes. The keys are those of <see cref="Storage.MetaRegion"/>. Reads see all earlier
-/// changes, even those that are not written yet.
+/// The rows that the meta group's state machine reads and changes. The keys are those of <see cref="Storage.MetaRegion"/>. Reads see all
+/// earlier changes, even those that are not written yet.
 /// </summary>
 internal interface IMetaRows
 {

@@ -45,8 +45,8 @@ internal abstract record MemberStep
 }
 
 /// <summary>
-/// Plans how the group's configuration follows the table of members. The leader asks for the next step until there is none. Each step depends only on
-/// the table and the state of the group, so a new leader can continue where the last one stopped. Does no I/O.
+/// Plans how the group's configuration follows the table of members. The leader asks for the next step until there is none. Each step
+/// depends only on the table and the state of the group, so a new leader can continue where the last one stopped. Does no I/O.
 /// </summary>
 internal static class MemberPlan
 {

@@ -18,9 +18,9 @@ internal sealed record MemberDecision(Verdict Verdict, string Why, MetaMemberTab
 internal sealed record MemberAdmission(string? Refused, string? Waits, MetaMemberTable Table);
 
 /// <summary>
-/// Decides which members the meta group should have. The table is stored as the record <see cref="Record"/>, and the leader adjusts the group's
-/// configuration to it (<see cref="MemberPlan"/>). A changed table must replace the revision from which it was decided, so of two concurrent changes
-/// one is decided again. Does no I/O; tables are immutable.
+/// Decides which members the meta group should have. The table is stored as the record <see cref="Record"/>, and the leader adjusts the
+/// group's configuration to it (<see cref="MemberPlan"/>). A changed table must replace the revision from which it was decided, so of two
+/// concurrent changes one is decided again. Does no I/O; tables are immutable.
 /// </summary>
 internal static class MemberTable
 {
@@ -84,7 +84,8 @@ internal static class MemberTable
         if (Find(table, oldId) is not { } old)
             return new MemberDecision(Verdict.NotFound, $"the group has never had member {oldId} ({Show(table)})", table);
         if (oldId == newId)
-            return Refused($"the member that replaces member {oldId} needs a new id, because the votes of member {oldId} may be lost", table);
+            return Refused(
+                $"the member that replaces member {oldId} needs a new id, because the votes of member {oldId} may be lost", table);
         if (Find(table, newId) is { Removed: false } known && known.Address == address && (known.Replaces == oldId || old.Removed))
             return Unchanged(table);
         if (old.Removed)
@@ -132,7 +133,8 @@ internal static class MemberTable
 
     private static string WhyNoQuorum(IReadOnlyList<ulong> left, MemberView view) =>
         $"no majority would be left: of the voters {string.Join(", ", left)} "
-        + $"only [{string.Join(", ", left.Where(view.Living.Contains))}] answer. Start the other voters, or remove or replace one of them first";
+        + $"only [{string.Join(", ", left.Where(view.Living.Contains))}] answer. "
+        + "Start the other voters, or remove or replace one of them first";
 
     /// <summary>Records a member's new address. Only the member itself may report it, because only it has the member's directory.</summary>
     public static MetaMemberTable Moved(MetaMemberTable table, ulong id, string address) =>
@@ -140,7 +142,9 @@ internal static class MemberTable
             ? With(table, new Entry(member) { Address = address }).Table
             : table;
 
-    /// <summary>Decides about a member that asks for admission and isn't a founder, or whose first configuration differs from this member's.</summary>
+    /// <summary>
+    /// Decides about a member that asks for admission and isn't a founder, or whose first configuration differs from this member's.
+    /// </summary>
     /// <param name="token">The token of the member's directory.</param>
     public static MemberAdmission Admit(ulong id, ByteString token, string address, MetaMemberTable table)
     {
@@ -158,7 +162,8 @@ internal static class MemberTable
         {
             return new MemberAdmission(
                 null,
-                $"member {id} is one of the group's first members, which only the other first members can admit. If its directory was lost, "
+                $"member {id} is one of the group's first members, which only the other first members can admit. "
+                    + "If its directory was lost, "
                     + Remedy(id),
                 table);
         }

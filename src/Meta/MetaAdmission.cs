@@ -8,9 +8,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Meta;
 
 /// <summary>
-/// Decides whether this node may take part in the meta group. A founder may do so once all other members of the first configuration have durably
-/// recorded its directory's token; any other member, once the group has recorded it. A member that lost its directory no longer knows its votes and
-/// acknowledged entries. It comes with a new token, and is refused. Does no I/O.
+/// Decides whether this node may take part in the meta group. A founder may do so once all other members of the first configuration have
+/// durably recorded its directory's token; any other member, once the group has recorded it. A member that lost its directory no longer
+/// knows its votes and acknowledged entries. It comes with a new token, and is refused. Does no I/O.
 /// </summary>
 internal sealed class MetaAdmission
 {
@@ -34,10 +34,12 @@ internal sealed class MetaAdmission
     public bool IsComplete => _members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
 
     /// <summary>
-    /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids and addresses. All members
-    /// compute the same id.
+    /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids and addresses. All
+    /// members compute the same id.
     /// </summary>
-    /// <returns>The id; 0 if the directory belongs to no member, or to one added by an earlier version, which didn't store the id.</returns>
+    /// <returns>
+    /// The id; 0 if the directory belongs to no member, or to one added by an earlier version, which didn't store the id.
+    /// </returns>
     public static ulong GroupIdOf(MetaMembership membership)
     {
         if (membership.GroupId != 0 || membership.First.Count == 0)
@@ -62,7 +64,9 @@ internal sealed class MetaAdmission
     private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
 
     /// <summary>Returns the hellos for all members that haven't recorded this directory's token. They have to be sent repeatedly.</summary>
-    /// <param name="address">This node's address. A member that this one replaces may still be listed at the same address; it gets no hello.</param>
+    /// <param name="address">
+    /// This node's address. A member that this one replaces may still be listed at the same address; it gets no hello.
+    /// </param>
     /// <param name="more">Further members, which the first configuration doesn't contain.</param>
     public IEnumerable<(MetaMember To, MetaHello Hello)> Hellos(string address, IEnumerable<MetaMember> more) =>
         _members.Concat(more).DistinctBy(m => m.Id).Where(m => m.Id != _self && m.Address != address && !_met.Contains(m.Id))
@@ -75,8 +79,8 @@ internal sealed class MetaAdmission
             }));
 
     /// <summary>
-    /// Returns whether a hello comes from a member with the same first configuration. Founders admit each other. Always false if this member was
-    /// added later.
+    /// Returns whether a hello comes from a member with the same first configuration. Founders admit each other. Always false if this
+    /// member was added later.
     /// </summary>
     public bool IsOfFounder(MetaHello hello) => Membership.First.Count > 0
         && hello.Members.Select(m => m.Id).Order().SequenceEqual(_members.Select(m => m.Id).Order());
@@ -128,7 +132,9 @@ internal sealed class MetaAdmission
             ? $"member {memberId} was removed from the group, and its id cannot be used again"
             : null;
 
-    /// <returns><see cref="Membership"/> with the first configuration. It must be durable before the group's region state is written.</returns>
+    /// <returns>
+    /// <see cref="Membership"/> with the first configuration. It must be durable before the group's region state is written.
+    /// </returns>
     public MetaMembership Found()
     {
         Membership = new MetaMembership(Membership);

@@ -9,10 +9,10 @@ namespace TiKvActors.Meta;
 internal sealed record MetaCallSettings(TimeSpan Deadline, TimeSpan AttemptTimeout, TimeSpan RetryBackoff);
 
 /// <summary>
-/// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an answer is lost, the request
-/// may still have been executed, so all requests must be safe to execute twice. The group's commands are. Calls with the same key run one after the
-/// other, because a write that is repeated after a later write of the same writer would be fenced. The caller passes in the time. Messages to send
-/// are collected in <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
+/// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an answer is lost, the
+/// request may still have been executed, so all requests must be safe to execute twice. The group's commands are. Calls with the same key
+/// run one after the other, because a write that is repeated after a later write of the same writer would be fenced. The caller passes in
+/// the time. Messages to send are collected in <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
 /// </summary>
 internal sealed class MetaCalls<TCaller>
 {
@@ -129,8 +129,8 @@ internal sealed class MetaCalls<TCaller>
     }
 
     /// <summary>
-    /// Reports that an address can't be reached. The current attempts to this address are given up, and for the duration of one attempt other members
-    /// are asked instead.
+    /// Reports that an address can't be reached. The current attempts to this address are given up, and for the duration of one attempt
+    /// other members are asked instead.
     /// </summary>
     public void Lost(string address, TimeSpan now)
     {

@@ -55,7 +55,8 @@ internal static class MetaQueries
     private static MetaAnswer LoadSnapshot(Query.LoadSnapshot load, IMetaView view)
     {
         var answer = new MetaAnswer();
-        if (load.Bounds is null || TableOf(load.PersistenceId, view)?.Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds)) is not { } entry)
+        if (load.Bounds is null
+            || TableOf(load.PersistenceId, view)?.Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds)) is not { } entry)
             return answer;
         var key = MetaRegion.Snapshot(load.PersistenceId, entry.SequenceNr);
         answer.Snapshot = MetaRecords.Parse(key, view.Get(key), MetaSnapshot.Parser)

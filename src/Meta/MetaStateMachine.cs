@@ -8,12 +8,12 @@ using Result = TiKvActors.Protocol.MetaResult.Types;
 namespace TiKvActors.Meta;
 
 /// <summary>
-/// Executes the committed commands of the meta group, which stores journals, snapshots and a few named records. Does no I/O. Deterministic: the
-/// result depends only on the command and the rows, so all members compute the same one.
+/// Executes the committed commands of the meta group, which stores journals, snapshots and a few named records. Does no I/O. Deterministic:
+/// the result depends only on the command and the rows, so all members compute the same one.
 /// <para>
-/// Fencing: events are accepted only if the first one's number is the highest stored number plus one. If the same writer sends the same events
-/// again, because it doesn't know whether they were stored, they are a duplicate and the command succeeds. All other events are fenced, because
-/// another incarnation of the actor has written first.
+/// Fencing: events are accepted only if the first one's number is the highest stored number plus one. If the same writer sends the same
+/// events again, because it doesn't know whether they were stored, they are a duplicate and the command succeeds. All other events are
+/// fenced, because another incarnation of the actor has written first.
 /// </para>
 /// </summary>
 internal static class MetaStateMachine
@@ -29,7 +29,8 @@ internal static class MetaStateMachine
         MetaCommand.KindOneofCase.SaveSnapshot => Save(command.SaveSnapshot, rows),
         MetaCommand.KindOneofCase.DeleteSnapshots => Delete(command.DeleteSnapshots, rows),
         MetaCommand.KindOneofCase.PutRecord => Put(command.PutRecord, rows),
-        _ => throw new InvariantViolationException("the kind of a command of the meta group is unknown: a newer program may have written it"),
+        _ => throw new InvariantViolationException(
+            "the kind of a command of the meta group is unknown: a newer program may have written it"),
     };
 
     // ---- events
@@ -150,8 +151,8 @@ internal static class MetaStateMachine
     // ---- named records
 
     /// <summary>
-    /// Stores a record if it has the expected revision. Repeating the same command succeeds as a duplicate. If two writers could store equal values,
-    /// each value has to contain something that identifies its writer.
+    /// Stores a record if it has the expected revision. Repeating the same command succeeds as a duplicate. If two writers could store
+    /// equal values, each value has to contain something that identifies its writer.
     /// </summary>
     private static MetaResult Put(Command.PutRecord put, IMetaRows rows)
     {

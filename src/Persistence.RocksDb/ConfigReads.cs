@@ -6,11 +6,13 @@ namespace TiKvActors.Persistence.RocksDb;
 public static class ConfigReads
 {
     /// <exception cref="FormatException">The value is not a duration, such as 500ms or 10s.</exception>
-    public static TimeSpan ReadTimeSpan(this Config config, string key) => Read(config, key, "a time, such as 10s", c => c.GetTimeSpan(key));
+    public static TimeSpan ReadTimeSpan(this Config config, string key) =>
+        Read(config, key, "a time, such as 10s", c => c.GetTimeSpan(key));
 
     /// <returns>The size in bytes; null if the value is not a size, such as 16 MiB.</returns>
     /// <exception cref="FormatException">The value is not a number.</exception>
-    public static long? ReadByteSize(this Config config, string key) => Read(config, key, "a size, such as 16 MiB", c => c.GetByteSize(key));
+    public static long? ReadByteSize(this Config config, string key) =>
+        Read(config, key, "a size, such as 16 MiB", c => c.GetByteSize(key));
 
     /// <exception cref="FormatException">The value is not a whole number.</exception>
     public static int ReadInt(this Config config, string key) => Read(config, key, "a whole number", c => c.GetInt(key));

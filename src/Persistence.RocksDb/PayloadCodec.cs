@@ -14,13 +14,17 @@ public sealed class PayloadCodec(ExtendedActorSystem system)
         var serializer = _serialization.FindSerializerFor(payload);
         var bytes = Serialization.WithTransport(system, (serializer, payload), static s => s.serializer.ToBinary(s.payload));
         // The serializer returns a byte array as it is, and the array's owner may change it later: copy it.
-        return (serializer.Identifier, Serialization.ManifestFor(serializer, payload), ReferenceEquals(bytes, payload) ? [.. bytes] : bytes);
+        return (serializer.Identifier, Serialization.ManifestFor(serializer, payload),
+            ReferenceEquals(bytes, payload) ? [.. bytes] : bytes);
     }
 
     public object Decode(ReadOnlyMemory<byte> bytes, int serializerId, string manifest)
     {
         // Avoid a copy: a record's payload usually has an array of its own.
-        var array = MemoryMarshal.TryGetArray(bytes, out var segment) && segment.Offset == 0 && segment.Count == segment.Array!.Length ? segment.Array : bytes.ToArray();
-        return Serialization.WithTransport(system, (_serialization, array, serializerId, manifest), static s => s._serialization.Deserialize(s.array, s.serializerId, s.manifest));
+        var array = MemoryMarshal.TryGetArray(bytes, out var segment) && segment.Offset == 0 && segment.Count == segment.Array!.Length
+            ? segment.Array
+            : bytes.ToArray();
+        return Serialization.WithTransport(system, (_serialization, array, serializerId, manifest), static s =>
+            s._serialization.Deserialize(s.array, s.serializerId, s.manifest));
     }
 }

@@ -29,8 +29,8 @@ public sealed class StorageExtension : IExtension
     {
         _system = system;
         BlockCache = system.Settings.Setup.Get<StorageSetup>() is { HasValue: true } setup ? setup.Value.BlockCache : null;
-        // Start Akka's scheduler now. It starts on the thread pool when it is first used, and blocks its callers until it runs. Many recovering actors
-        // would block all threads of the pool, and so delay that start by half a minute.
+        // Start Akka's scheduler now. It starts on the thread pool when it is first used, and blocks its callers until it runs. Many
+        // recovering actors would block all threads of the pool, and so delay that start by half a minute.
         system.Scheduler.Advanced.ScheduleOnce(TimeSpan.Zero, static () => { });
     }
 

@@ -5,10 +5,10 @@ using TiKvActors.Protocol.Deadlockpb;
 namespace TiKvActors.Placement;
 
 /// <summary>
-/// Finds deadlocks among the transactions of all regions. Regions repeat their lock waits, so a new detector soon knows all of them, and a wait that
-/// is no longer repeated is forgotten. A key is locked by one transaction at a time, so the last reported owner of a key applies to all waits for
-/// that key. An ended wait can stay known for a moment. It may then close a cycle that no longer exists, which costs one transaction a needless
-/// restart. Does no I/O; not thread-safe.
+/// Finds deadlocks among the transactions of all regions. Regions repeat their lock waits, so a new detector soon knows all of them, and a
+/// wait that is no longer repeated is forgotten. A key is locked by one transaction at a time, so the last reported owner of a key applies
+/// to all waits for that key. An ended wait can stay known for a moment. It may then close a cycle that no longer exists, which costs one
+/// transaction a needless restart. Does no I/O; not thread-safe.
 /// </summary>
 internal sealed class DeadlockDetector(TimeSpan lifetime)
 {

@@ -19,7 +19,9 @@ internal sealed class JournalWatch(Func<TimeSpan> clock)
             _last = new Event(number, clock());
     }
 
-    /// <summary>Returns a time at which the journal certainly contained this event. This is now if the node has last seen another event.</summary>
+    /// <summary>
+    /// Returns a time at which the journal certainly contained this event. This is now if the node has last seen another event.
+    /// </summary>
     public TimeSpan StoredBy(long number)
     {
         var last = _last;

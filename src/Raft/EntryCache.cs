@@ -58,8 +58,8 @@ internal sealed class EntryCache(ulong firstIndex)
     }
 
     /// <summary>
-    /// Returns the entries from <paramref name="first"/> to <paramref name="last"/>, at most <paramref name="maxBytes"/> of them, but always the
-    /// first.
+    /// Returns the entries from <paramref name="first"/> to <paramref name="last"/>, at most <paramref name="maxBytes"/> of them, but
+    /// always the first.
     /// </summary>
     public List<Entry> Slice(ulong first, ulong last, long maxBytes)
     {

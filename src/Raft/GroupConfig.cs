@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The members of the group. The configuration is joint while <see cref="Outgoing"/> is not empty: every decision then needs a majority of both
-/// halves (paper, section 6). Immutable; all lists are sorted.
+/// The members of the group. The configuration is joint while <see cref="Outgoing"/> is not empty: every decision then needs a majority of
+/// both halves (paper, section 6). Immutable; all lists are sorted.
 /// </summary>
 /// <remarks>Members that were lost for good can be ignored: see <see cref="Ignoring"/>.</remarks>
 internal sealed class GroupConfig
@@ -49,7 +49,9 @@ internal sealed class GroupConfig
     public static GroupConfig From(ConfState state) =>
         new(state.Voters, state.VotersOutgoing, state.Learners, state.LearnersNext, state.AutoLeave, []);
 
-    /// <summary>Returns the same configuration in which these members don't count. Later configurations ignore them until they are removed.</summary>
+    /// <summary>
+    /// Returns the same configuration in which these members don't count. Later configurations ignore them until they are removed.
+    /// </summary>
     public GroupConfig Ignoring(IEnumerable<ulong> members) =>
         new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members]);
 
@@ -105,7 +107,9 @@ internal sealed class GroupConfig
         return Voters.Count == 0 ? null : Changed(changes, Voters, autoLeave, out problem);
     }
 
-    /// <param name="keepsOutgoing">True to return to the outgoing voters. The voters that only the incoming half has become learners.</param>
+    /// <param name="keepsOutgoing">
+    /// True to return to the outgoing voters. The voters that only the incoming half has become learners.
+    /// </param>
     private GroupConfig? Leave(bool keepsOutgoing, out string problem)
     {
         problem = IsJoint ? "" : "the group is not in a joint configuration, so it cannot leave one";

@@ -38,6 +38,7 @@ public static class Invariant
 }
 
 /// <summary>
-/// Thrown when a condition that the code relies on does not hold, because of a bug or damaged data. It must not be caught in order to continue.
+/// Thrown when a condition that the code relies on does not hold, because of a bug or damaged data. It must not be caught in order
+/// to continue.
 /// </summary>
 public sealed class InvariantViolationException(string message) : Exception(message);

@@ -16,7 +16,9 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary>Index of the snapshot that is on its way to the peer; 0 while the snapshot is only requested.</summary>
     public ulong PendingSnapshot { get; private set; }
 
-    /// <summary>The number of quorum checks since the peer was last heard from. It begins at 0, so that a new peer counts as active.</summary>
+    /// <summary>
+    /// The number of quorum checks since the peer was last heard from. It begins at 0, so that a new peer counts as active.
+    /// </summary>
     public int SilentChecks { get; set; }
 
     public bool RecentlyActive => SilentChecks == 0;
@@ -84,7 +86,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     }
 
     /// <summary>
-    /// Notes that the follower's log does not match the leader's at <paramref name="rejected"/>. Returns false if the rejection is outdated.
+    /// Notes that the follower's log does not match the leader's at <paramref name="rejected"/>. Returns false if the rejection
+    /// is outdated.
     /// </summary>
     /// <param name="hint">The last index at which the logs may agree.</param>
     public bool Reject(ulong rejected, ulong hint)
@@ -106,8 +109,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     }
 
     /// <summary>
-    /// Notes that a heartbeat was answered. A probe may then be repeated, in case it was lost, and a follower that makes no progress is sent an
-    /// append.
+    /// Notes that a heartbeat was answered. A probe may then be repeated, in case it was lost, and a follower that makes no progress is
+    /// sent an append.
     /// </summary>
     public void HeartbeatAnswered(ulong lastIndex)
     {
@@ -138,8 +141,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public void SnapshotSent(ulong index) => PendingSnapshot = index;
 
     /// <summary>
-    /// Ends the transfer of a snapshot. The leader waits for the next sign of life before it probes, so that it does not request another snapshot for
-    /// a dead peer.
+    /// Ends the transfer of a snapshot. The leader waits for the next sign of life before it probes, so that it does not request another
+    /// snapshot for a dead peer.
     /// </summary>
     public void SnapshotDone(bool delivered)
     {

@@ -10,8 +10,8 @@ public sealed record RaftConfig
     public string Name { get; init; } = "";
 
     /// <summary>
-    /// The minimum number of ticks without a message from a leader until a peer campaigns. The actual number is drawn anew each time from [this,
-    /// twice this).
+    /// The minimum number of ticks without a message from a leader until a peer campaigns. The actual number is drawn anew each time from
+    /// [this, twice this).
     /// </summary>
     public int ElectionTimeoutTicks { get; init; } = 10;
 
@@ -19,8 +19,8 @@ public sealed record RaftConfig
     public int HeartbeatTicks { get; init; } = 2;
 
     /// <summary>
-    /// Ticks between two heartbeats if the followers have the whole log: twice <see cref="HeartbeatTicks"/>, but at most half an election timeout, so that two
-    /// heartbeats fit into it.
+    /// Ticks between two heartbeats if the followers have the whole log: twice <see cref="HeartbeatTicks"/>, but at most half an election
+    /// timeout, so that two heartbeats fit into it.
     /// </summary>
     public int QuietHeartbeatTicks => Math.Max(HeartbeatTicks, Math.Min(2 * HeartbeatTicks, ElectionTimeoutTicks / 2));
 
@@ -57,7 +57,8 @@ public sealed record RaftConfig
     public long MaxApplyingBytes { get; init; } = 8L << 20;
 
     /// <summary>
-    /// The peer's priority in elections. A peer refuses its vote to a candidate of lower priority, unless the candidate's log is longer than its own.
+    /// The peer's priority in elections. A peer refuses its vote to a candidate of lower priority, unless the candidate's log is longer
+    /// than its own.
     /// </summary>
     public long Priority { get; init; }
 
@@ -65,8 +66,8 @@ public sealed record RaftConfig
     public bool PreVote { get; init; } = true;
 
     /// <summary>
-    /// Receives the reasons for the node's decisions, in the middle of a call to the node. It must not call the node itself. Null if they are not
-    /// needed.
+    /// Receives the reasons for the node's decisions, in the middle of a call to the node. It must not call the node itself. Null if they
+    /// are not needed.
     /// </summary>
     public Action<RaftEvent>? OnEvent { get; init; }
 
@@ -74,7 +75,8 @@ public sealed record RaftConfig
     public TimeSpan ElectionTimeout => TickInterval * ElectionTimeoutTicks;
 
     /// <summary>
-    /// How long a leader may rely on being the only one, counted from the time at which it sent a round of heartbeats or appends that a majority has answered.
+    /// How long a leader may rely on being the only one, counted from the time at which it sent a round of heartbeats or appends that a
+    /// majority has answered.
     /// </summary>
     public TimeSpan LeaseDuration => ElectionTimeout * (1 - ClockDriftBound);
 

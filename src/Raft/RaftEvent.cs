@@ -5,7 +5,9 @@ namespace TiKvActors.Raft;
 /// <summary>Explains a decision of a <see cref="RaftNode"/> that its other outputs don't explain, for a log at debug level.</summary>
 /// <param name="Reason">A constant text that completes the sentence "It did so because ...".</param>
 /// <param name="State">The leader, role and term of the node before the decision.</param>
-/// <param name="PeerId">The sender of <paramref name="Message"/>, or the target of a leader transfer; 0 if no other peer is concerned.</param>
+/// <param name="PeerId">
+/// The sender of <paramref name="Message"/>, or the target of a leader transfer; 0 if no other peer is concerned.
+/// </param>
 /// <param name="Message">The message that led to the decision, if there is one.</param>
 public readonly record struct RaftEvent(RaftEventKind Kind, string Reason, SoftState State, ulong PeerId, Message? Message);
 

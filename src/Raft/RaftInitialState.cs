@@ -24,8 +24,8 @@ public sealed record RaftInitialState
     public IReadOnlyList<Entry> Entries { get; init; } = [];
 
     /// <summary>
-    /// True only for a peer that has never persisted anything (an empty journal). Any other peer may have forgotten that it acknowledged a leader's
-    /// lease, so it stays silent for one election timeout.
+    /// True only for a peer that has never persisted anything (an empty journal). Any other peer may have forgotten that it acknowledged a
+    /// leader's lease, so it stays silent for one election timeout.
     /// </summary>
     public bool NeverRan { get; init; }
 }

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The log of one peer, and how far each of its stages has come. It knows the terms of all entries, and holds as many of the newest entries as the
-/// byte limits allow.
+/// The log of one peer, and how far each of its stages has come. It knows the terms of all entries, and holds as many of the newest entries
+/// as the byte limits allow.
 /// <code>
 /// truncated &lt;= applied &lt;= handed out &lt;= min(committed, durable) &lt;= last
 /// </code>
@@ -73,7 +73,8 @@ internal sealed class RaftLog
     public bool Matches(ulong index, ulong term) => TermAt(index) == term;
 
     /// <summary>
-    /// Returns whether a candidate's log is at least as up to date as this one (paper 5.4.1): the higher last term wins, then the longer log.
+    /// Returns whether a candidate's log is at least as up to date as this one (paper 5.4.1): the higher last term wins,
+    /// then the longer log.
     /// </summary>
     public bool IsUpToDate(ulong lastIndex, ulong lastTerm) => lastTerm > LastTerm || (lastTerm == LastTerm && lastIndex >= LastIndex);
 
@@ -96,7 +97,8 @@ internal sealed class RaftLog
     {
         Invariant.Check(
             entry.Term >= LastTerm,
-            $"terms must not decrease in a log: entry {entry.Index} has term {entry.Term}, the entry before it has term {LastTerm} ({_name})");
+            $"terms must not decrease in a log: "
+                + $"entry {entry.Index} has term {entry.Term}, the entry before it has term {LastTerm} ({_name})");
         _cache.Append(entry);
         _terms.Append(entry.Index, entry.Term);
         if (entry.EntryType != EntryType.EntryNormal && entry.Index > Applied)
@@ -131,11 +133,14 @@ internal sealed class RaftLog
         Committed = index;
     }
 
-    /// <summary>Returns whether there is an unapplied configuration change in (<paramref name="after"/>, <paramref name="upTo"/>].</summary>
+    /// <summary>
+    /// Returns whether there is an unapplied configuration change in (<paramref name="after"/>, <paramref name="upTo"/>].
+    /// </summary>
     public bool HasConfChange(ulong after, ulong upTo) => FirstConfChange(after, upTo) != 0;
 
     /// <summary>
-    /// Returns the index of the first unapplied configuration change in (<paramref name="after"/>, <paramref name="upTo"/>]; 0 if there is none.
+    /// Returns the index of the first unapplied configuration change in (<paramref name="after"/>, <paramref name="upTo"/>];
+    /// 0 if there is none.
     /// </summary>
     public ulong FirstConfChange(ulong after, ulong upTo)
     {
@@ -148,8 +153,8 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Returns entries from <paramref name="first"/> on, which must be in memory (<see cref="FirstCachedIndex"/>). At least one entry is returned, if
-    /// there is one, even if it is larger than <paramref name="maxBytes"/>.
+    /// Returns entries from <paramref name="first"/> on, which must be in memory (<see cref="FirstCachedIndex"/>). At least one entry is
+    /// returned, if there is one, even if it is larger than <paramref name="maxBytes"/>.
     /// </summary>
     public List<Entry> Slice(ulong first, ulong last, long maxBytes) => _cache.Slice(first, last, maxBytes);
 
@@ -227,9 +232,9 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Removes the oldest durable entries from memory. Entries that were handed out are removed up to <paramref name="replicatedTo"/>, and later
-    /// ones above <paramref name="maxHandedOut"/> bytes. All others would have to be read back to be applied, so they are removed only above
-    /// <paramref name="maxTotal"/> bytes.
+    /// Removes the oldest durable entries from memory. Entries that were handed out are removed up to <paramref name="replicatedTo"/>, and
+    /// later ones above <paramref name="maxHandedOut"/> bytes. All others would have to be read back to be applied, so they are removed
+    /// only above <paramref name="maxTotal"/> bytes.
     /// </summary>
     /// <param name="replicatedTo">The last index that no follower needs from this log.</param>
     public void Evict(ulong replicatedTo, long maxHandedOut, long maxTotal)

@@ -26,8 +26,8 @@ public sealed partial class RaftNode
     private int _electionTimeout;
 
     /// <summary>
-    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers only the vote requests of a
-    /// leader transfer.
+    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers only the vote
+    /// requests of a leader transfer.
     /// </summary>
     private TimeSpan _promisedUntil = TimeSpan.MinValue;
 
@@ -37,7 +37,8 @@ public sealed partial class RaftNode
     private int _heartbeatElapsed;
 
     /// <summary>
-    /// Index of the first entry of this leader's term. Only when that entry is committed does the leader know what is committed (paper 5.4.2, 8).
+    /// Index of the first entry of this leader's term. Only when that entry is committed does the leader know what is committed (paper
+    /// 5.4.2, 8).
     /// </summary>
     private ulong _termStartIndex;
 
@@ -62,8 +63,8 @@ public sealed partial class RaftNode
     private TimeSpan? _leaseFrom;
 
     /// <summary>
-    /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader at any moment, even if the
-    /// transfer was given up.
+    /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader at any moment, even
+    /// if the transfer was given up.
     /// </summary>
     private bool _leaseRevoked;
 
@@ -118,7 +119,8 @@ public sealed partial class RaftNode
         // With a committed change unapplied this peer would count its votes in an outdated configuration.
         if (_log.HasConfChange(AppliedIndex, CommittedIndex))
             return "it has not applied a committed configuration change yet";
-        // Even the only voter has to wait. If the other voters were removed a moment ago, the previous leader may not know it yet, and still have a lease.
+        // Even the only voter has to wait. If the other voters were removed a moment ago, the previous leader may not know it yet, and
+        // still have a lease.
         return now >= _silentUntil ? null : JustStarted;
     }
 
@@ -161,8 +163,8 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// Returns why the vote request must be ignored, so that it does not raise this peer's term either: this peer has no configuration, was
-    /// started a moment ago, or has a leader (thesis 4.2.3). Only the vote request of a leader transfer is considered while there is a leader.
-    /// Returns null if the request is to be considered.
+    /// started a moment ago, or has a leader (thesis 4.2.3). Only the vote request of a leader transfer is considered while there is a
+    /// leader. Returns null if the request is to be considered.
     /// </summary>
     private string? ReasonToIgnore(Message request, TimeSpan now)
     {
@@ -218,9 +220,9 @@ public sealed partial class RaftNode
         IsForTransfer(request) || request.Index > LastIndex || request.Priority >= _config.Priority;
 
     /// <summary>
-    /// Takes over the voter's commit index: what one peer knows to be committed is committed for all. Without this a candidate may need the votes of
-    /// peers that have applied their own removal. Their logs are longer than the candidate's, so they refuse it, and they no longer campaign
-    /// themselves.
+    /// Takes over the voter's commit index: what one peer knows to be committed is committed for all. Without this a candidate may need the
+    /// votes of peers that have applied their own removal. Their logs are longer than the candidate's, so they refuse it, and they no
+    /// longer campaign themselves.
     /// </summary>
     private void LearnCommit(Message response)
     {
@@ -291,8 +293,8 @@ public sealed partial class RaftNode
         if (term == Term)
             return;
         (Term, _vote) = (term, 0);
-        // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as well, because they might come
-        // to wait for a later write.
+        // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as well, because they
+        // might come to wait for a later write.
         _outbox.RemoveAll(m => DependsOnWrite(m) || m is { MsgType: MessageType.MsgAppendResponse, Reject: false });
     }
 
@@ -307,9 +309,9 @@ public sealed partial class RaftNode
     public bool IsTransferring => IsLeader && _transferee != 0;
 
     /// <summary>
-    /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The transfer is given up after one
-    /// election timeout. Until it has succeeded or is given up, proposals are refused. Once the target was told to campaign, this leader has no lease for
-    /// the rest of its term. So if that transfer is given up, the leader campaigns for a new term.
+    /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The transfer is given up
+    /// after one election timeout. Until it has succeeded or is given up, proposals are refused. Once the target was told to campaign, this
+    /// leader has no lease for the rest of its term. So if that transfer is given up, the leader campaigns for a new term.
     /// </summary>
     public Refusal TransferLeader(ulong to)
     {
@@ -352,8 +354,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// The current number of ticks between two heartbeats. If the followers have the whole log, heartbeats only have to prevent elections, renew the lease, and
-    /// tell the followers what is committed.
+    /// The current number of ticks between two heartbeats. If the followers have the whole log, heartbeats only have to prevent elections,
+    /// renew the lease, and tell the followers what is committed.
     /// </summary>
     private int HeartbeatInterval =>
         _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(peer => HasWholeLog(peer) || IsAbsent(peer))
@@ -361,7 +363,8 @@ public sealed partial class RaftNode
             : _config.HeartbeatTicks;
 
     /// <summary>
-    /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its clients look elsewhere (thesis 6.2).
+    /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its clients look elsewhere
+    /// (thesis 6.2).
     /// </summary>
     private bool IsMajorityActive()
     {
@@ -449,8 +452,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns the commit index that a follower may be told now, so that its reads need not wait for the next heartbeat. The index covers only
-    /// entries that the follower is known to have; a later message tells it about the others. 0 if this peer does not lead.
+    /// Returns the commit index that a follower may be told now, so that its reads need not wait for the next heartbeat. The index covers
+    /// only entries that the follower is known to have; a later message tells it about the others. 0 if this peer does not lead.
     /// </summary>
     public ulong CommitFor(ulong follower)
     {
@@ -462,8 +465,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Starts one round for all reads that have come since the last round. Until an entry of this term is committed, the reads wait, because this
-    /// leader does not know the commit index yet.
+    /// Starts one round for all reads that have come since the last round. Until an entry of this term is committed, the reads wait,
+    /// because this leader does not know the commit index yet.
     /// </summary>
     private void StartReadRound(TimeSpan now)
     {
@@ -555,8 +558,8 @@ public sealed partial class RaftNode
         LastIndex == AppliedIndex && LastIndex == DurableIndex && _writing is null && !NeedsWrite && _log.PendingSnapshot is null;
 
     /// <summary>
-    /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read waits, and no configuration change or
-    /// leader transfer is under way.
+    /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read waits, and no
+    /// configuration change or leader transfer is under way.
     /// </summary>
     public bool IsQuiet =>
         IsLeader && IsSettled && HasCommittedInTerm && _transferee == 0 && !_group.IsJoint
@@ -577,21 +580,23 @@ public sealed partial class RaftNode
     private bool HasWholeLog(Progress peer) => peer.State == ReplicationState.Replicate && peer.Match == LastIndex && peer.SilentChecks < 2;
 
     /// <summary>
-    /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner never counts as absent: a new one
-    /// is created by the leader's messages.
+    /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner never counts as
+    /// absent: a new one is created by the leader's messages.
     /// </summary>
     public bool IsAbsent(ulong id) => _progress.TryGetValue(id, out var peer) && IsAbsent(peer);
 
     private bool IsAbsent(Progress peer) => peer.SilentChecks > 2 && _group.IsVoter(peer.Id);
 
-    /// <summary>The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.</summary>
+    /// <summary>
+    /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.
+    /// </summary>
     public int IdleTicks => Math.Max(0, -1 + (IsLeader
         ? Math.Min(_config.ElectionTimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
         : _electionTimeout - _electionElapsed));
 
     /// <summary>
-    /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole election timeout to hear from a
-    /// majority before it would step down.
+    /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole election timeout to hear
+    /// from a majority before it would step down.
     /// </summary>
     public void ResumeTicks(TimeSpan now)
     {
@@ -602,8 +607,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws a new timeout, of which that
-    /// time counts as elapsed, and campaigns after the rest.
+    /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws a new timeout, of
+    /// which that time counts as elapsed, and campaigns after the rest.
     /// </summary>
     public void NoteLeaderSilence()
     {

@@ -20,14 +20,16 @@ public sealed partial class RaftNode
     private readonly List<LogRead> _logReads = [];
 
     /// <summary>
-    /// The followers are told at once when entries up to this index are committed. They hear of later commits with the next append or heartbeat,
-    /// because a message for every commit would be half of all messages.
+    /// The followers are told at once when entries up to this index are committed. They hear of later commits with the next append or
+    /// heartbeat, because a message for every commit would be half of all messages.
     /// </summary>
     private ulong _announceUpTo;
 
     private readonly List<SnapshotRequest> _snapshotRequests = [];
 
-    /// <summary>The voters without data that this peer sends a snapshot of its applied state, although it does not lead. Empty on a leader.</summary>
+    /// <summary>
+    /// The voters without data that this peer sends a snapshot of its applied state, although it does not lead. Empty on a leader.
+    /// </summary>
     private readonly HashSet<ulong> _peerSnapshotsTo = [];
 
     // ---- proposals
@@ -44,9 +46,9 @@ public sealed partial class RaftNode
         Propose(new Entry { Data = data, Context = context ?? ByteString.Empty }, requiredTerm, announceCommit);
 
     /// <summary>
-    /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint configuration. The change takes effect
-    /// when it is applied, with <see cref="ApplyConfChange"/>. Several changes, or a transition other than <c>Auto</c>, go through a joint
-    /// configuration. It is left automatically unless the transition is <c>Explicit</c>.
+    /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint configuration. The change
+    /// takes effect when it is applied, with <see cref="ApplyConfChange"/>. Several changes, or a transition other than <c>Auto</c>, go
+    /// through a joint configuration. It is left automatically unless the transition is <c>Explicit</c>.
     /// </summary>
     /// <param name="context">The command that asked for it; travels with the entry.</param>
     public ProposeResult ProposeConfChange(ConfChangeV2 change, ulong requiredTerm = 0, ByteString? context = null)
@@ -111,8 +113,8 @@ public sealed partial class RaftNode
     // Paper 5.3, with pipelining, flow control and fast backtracking.
 
     /// <summary>
-    /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for example because they were
-    /// compacted meanwhile. They are requested again if they are still needed.
+    /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for example because they
+    /// were compacted meanwhile. They are requested again if they are still needed.
     /// </summary>
     public void ProvideEntries(LogRead read, IReadOnlyList<Entry> entries)
     {
@@ -191,7 +193,8 @@ public sealed partial class RaftNode
     {
         if (peer.Id == Id || peer.State == ReplicationState.Snapshot)
             return SendStep.Nothing;
-        var hasNews = peer.Next <= LastIndex || peer.State == ReplicationState.Probe || peer.SentCommit < Math.Min(PublicCommit, _announceUpTo);
+        var hasNews = peer.Next <= LastIndex || peer.State == ReplicationState.Probe
+            || peer.SentCommit < Math.Min(PublicCommit, _announceUpTo);
         var idle = peer.IsPaused || !hasNews;
         if (idle && !peer.NeedsEmptyAppend)
             return SendStep.Nothing;
@@ -250,7 +253,9 @@ public sealed partial class RaftNode
         _logReads.Add(read);
     }
 
-    /// <summary>Sends entries that were read from the journal, as far as the follower still needs them and this log still contains them.</summary>
+    /// <summary>
+    /// Sends entries that were read from the journal, as far as the follower still needs them and this log still contains them.
+    /// </summary>
     private void SendOldEntries(Progress peer, ulong first, IReadOnlyList<Entry> entries)
     {
         for (var next = 0; next < entries.Count && !peer.IsPaused && peer.Next == first + (ulong)next && peer.Next > TruncatedIndex;)
@@ -293,9 +298,9 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Handles a rejected append. The follower's hint is its last index whose term is not above the leader's term at the rejected index. The leader
-    /// goes back to its own last index whose term is not above the follower's term at the hint. So each rejection skips a whole term on both sides
-    /// (paper 5.3, end).
+    /// Handles a rejected append. The follower's hint is its last index whose term is not above the leader's term at the rejected index.
+    /// The leader goes back to its own last index whose term is not above the follower's term at the hint. So each rejection skips a whole
+    /// term on both sides (paper 5.3, end).
     /// </summary>
     private void HandleRejection(Progress peer, Message message)
     {
@@ -316,8 +321,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Commits what a majority has. Only entries of the current term are committed by counting (paper 5.4.2). Of this peer's own log, only durable
-    /// entries count.
+    /// Commits what a majority has. Only entries of the current term are committed by counting (paper 5.4.2). Of this peer's own log, only
+    /// durable entries count.
     /// </summary>
     private void TryCommit()
     {
@@ -382,8 +387,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Acknowledges the entries up to <paramref name="index"/>, and the round of the leader's message. If an earlier acknowledgement still waits for a write,
-    /// it is extended instead: one for everything is enough.
+    /// Acknowledges the entries up to <paramref name="index"/>, and the round of the leader's message. If an earlier acknowledgement still
+    /// waits for a write, it is extended instead: one for everything is enough.
     /// </summary>
     private void Acknowledge(Message message, ulong index)
     {
@@ -404,9 +409,9 @@ public sealed partial class RaftNode
     // Paper, section 7. This class decides when a snapshot is needed and what it means for the log. The shell makes and transfers the data.
 
     /// <summary>
-    /// Takes a snapshot that <see cref="Ready.SnapshotRequests"/> asked for: its metadata, and a small header in <c>data</c>. It comes out again as a
-    /// <c>MsgSnapshot</c> in <see cref="Ready.Messages"/>. The shell sends that message with the bulk of the data in chunks, and then calls
-    /// <see cref="ReportSnapshot"/>. A snapshot that is no longer needed is ignored.
+    /// Takes a snapshot that <see cref="Ready.SnapshotRequests"/> asked for: its metadata, and a small header in <c>data</c>. It comes out
+    /// again as a <c>MsgSnapshot</c> in <see cref="Ready.Messages"/>. The shell sends that message with the bulk of the data in chunks, and
+    /// then calls <see cref="ReportSnapshot"/>. A snapshot that is no longer needed is ignored.
     /// </summary>
     public void ProvideSnapshot(ulong to, Snapshot snapshot)
     {
@@ -429,7 +434,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that the snapshot for <paramref name="to"/> was delivered, or could not be made or delivered. After a failure it is requested again.
+    /// Notes that the snapshot for <paramref name="to"/> was delivered, or could not be made or delivered.
+    /// After a failure it is requested again.
     /// </summary>
     public void ReportSnapshot(ulong to, bool delivered)
     {
@@ -439,8 +445,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Drops the log up to <paramref name="index"/>. The shell calls this before it shortens the journal, for an index whose application is synced.
-    /// An index below <see cref="TruncatedIndex"/> changes nothing.
+    /// Drops the log up to <paramref name="index"/>. The shell calls this before it shortens the journal, for an index whose application is
+    /// synced. An index below <see cref="TruncatedIndex"/> changes nothing.
     /// </summary>
     public void Compact(ulong index) => _log.Compact(index);
 
@@ -476,16 +482,17 @@ public sealed partial class RaftNode
 
     // ---- voters without data
 
-    // A voter without data never votes, but its group may need its vote. A split creates a new replica on every store that has the parent region. On
-    // some stores the new replica can be missing, because the parent's came by a snapshot or was removed. Then too few of the remaining voters may be
-    // left to elect a leader, which would send the data. So a voter without data tells this to a candidate that asks for its vote. A candidate that
-    // knows no leader then sends it a snapshot of its applied state: a peer snapshot. That state is committed, so it is the same whichever
-    // peer sends it.
+    // A voter without data never votes, but its group may need its vote. A split creates a new replica on every store that has the parent
+    // region. On some stores the new replica can be missing, because the parent's came by a snapshot or was removed. Then too few of the
+    // remaining voters may be left to elect a leader, which would send the data. So a voter without data tells this to a candidate that
+    // asks for its vote. A candidate that knows no leader then sends it a snapshot of its applied state: a peer snapshot. That state is
+    // committed, so it is the same whichever peer sends it.
 
     private static bool IsFromEmptyVoter(Message message) =>
         message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && message.Context.Equals(_noData);
 
-    private static bool IsPeerSnapshot(Message message) => message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_peerSnapshot);
+    private static bool IsPeerSnapshot(Message message) =>
+        message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_peerSnapshot);
 
     private void ReplyNoData(Message request) => Send(new Message
     {
@@ -513,8 +520,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Takes a snapshot from a peer that does not lead. It says nothing about the leader. It needs no acknowledgement, because everything in it is
-    /// committed already.
+    /// Takes a snapshot from a peer that does not lead. It says nothing about the leader. It needs no acknowledgement, because everything
+    /// in it is committed already.
     /// </summary>
     private void HandlePeerSnapshot(Message message)
     {
@@ -572,8 +579,8 @@ public sealed partial class RaftNode
             GiveUpTransfer("its target is no longer a voter");
         if (!_group.IsVoter(Id))
         {
-            // This leader may be the only peer that knows the change to be committed. It tells the remaining members before it steps down (thesis
-            // 4.2.2).
+            // This leader may be the only peer that knows the change to be committed. It tells the remaining members before it steps down
+            // (thesis 4.2.2).
             foreach (var member in _progress.Values)
                 SendAppends(member, ByteString.Empty);
             StepDownAfterRemoval();
@@ -591,8 +598,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Leaves a joint configuration that is to be left automatically. Any leader may find itself in one, so this is checked whenever entries were
-    /// applied.
+    /// Leaves a joint configuration that is to be left automatically. Any leader may find itself in one, so this is checked whenever
+    /// entries were applied.
     /// </summary>
     private void LeaveJointIfDue()
     {
@@ -610,11 +617,11 @@ public sealed partial class RaftNode
     public IReadOnlyList<ulong> IgnoredMembers => _group.Ignored;
 
     /// <summary>
-    /// Ignores members: their votes and acknowledgements are not needed, and their messages are dropped. That ends for each of them when it is removed from
-    /// the group, and when this peer restarts.
+    /// Ignores members: their votes and acknowledgements are not needed, and their messages are dropped. That ends for each of them when it
+    /// is removed from the group, and when this peer restarts.
     /// <para>
-    /// The caller guarantees that the voters among these members never run again, and that all peers that ignore any members in this configuration ignore the
-    /// same ones. Otherwise the group can have two leaders.
+    /// The caller guarantees that the voters among these members never run again, and that all peers that ignore any members in this
+    /// configuration ignore the same ones. Otherwise the group can have two leaders.
     /// </para>
     /// </summary>
     /// <exception cref="ArgumentException">This peer is one of the members.</exception>

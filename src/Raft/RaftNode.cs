@@ -22,8 +22,8 @@ namespace TiKvActors.Raft;
 public sealed partial class RaftNode
 {
     /// <summary>
-    /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider them even if they have heard the
-    /// old leader a moment ago.
+    /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider them even if they have
+    /// heard the old leader a moment ago.
     /// </summary>
     private static readonly ByteString _campaignTransfer = ByteString.CopyFromUtf8("CampaignTransfer");
 
@@ -35,7 +35,8 @@ public sealed partial class RaftNode
     private GroupConfig _group;
 
     /// <summary>
-    /// Until this time the peer neither grants a vote nor campaigns, because it may have forgotten what it promised before it was restarted.
+    /// Until this time the peer neither grants a vote nor campaigns, because it may have forgotten what it promised before it
+    /// was restarted.
     /// </summary>
     private readonly TimeSpan _silentUntil;
 
@@ -137,8 +138,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Handles a message from another peer. Messages may be lost, repeated, reordered or late. The shell steps a <c>MsgSnapshot</c> once all of its
-    /// data is staged here; <see cref="Ready.Snapshot"/> of the next Ready shows whether it is used.
+    /// Handles a message from another peer. Messages may be lost, repeated, reordered or late. The shell steps a <c>MsgSnapshot</c> once
+    /// all of its data is staged here; <see cref="Ready.Snapshot"/> of the next Ready shows whether it is used.
     /// </summary>
     /// <exception cref="ArgumentException">The message is addressed to another peer.</exception>
     public void Step(Message message, TimeSpan now)
@@ -183,7 +184,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns whether the message should be handled, judging by its term. If the message's term is higher, this peer enters that term first.
+    /// Returns whether the message should be handled, judging by its term. If the message's term is higher,
+    /// this peer enters that term first.
     /// </summary>
     private bool AdmitTerm(Message message, TimeSpan now)
     {
@@ -202,7 +204,8 @@ public sealed partial class RaftNode
         }
         if (message.Term == Term)
             return true;
-        Report(IsVoteRequest(message) ? RaftEventKind.VoteRefused : RaftEventKind.MessageIgnored, "the message is of an earlier term", message);
+        Report(IsVoteRequest(message) ? RaftEventKind.VoteRefused : RaftEventKind.MessageIgnored,
+            "the message is of an earlier term", message);
         // A deposed leader, or a candidate with an old term, learns the current term from the answer. Other senders need no answer.
         if (IsFromLeader(message))
             Send(new Message { MsgType = MessageType.MsgAppendResponse, To = message.From, Reject = true });
@@ -253,8 +256,9 @@ public sealed partial class RaftNode
     private bool NeedsWrite => PublicCommit < CommittedIndex || Term != _durableTerm || _vote != _durableVote || _log.HasUnwritten;
 
     /// <summary>
-    /// The commit index that this peer may tell to others and apply. It stops before a configuration change whose commit is not durable here yet.
-    /// Otherwise a removed voter could be destroyed while the remaining peers, having forgotten the commit in a crash, still need its vote.
+    /// The commit index that this peer may tell to others and apply. It stops before a configuration change whose commit is not durable
+    /// here yet. Otherwise a removed voter could be destroyed while the remaining peers, having forgotten the commit in a crash, still need
+    /// its vote.
     /// </summary>
     private ulong PublicCommit =>
         _log.FirstConfChange(_durableCommit, CommittedIndex) is var change and not 0 ? change - 1 : CommittedIndex;
@@ -262,7 +266,9 @@ public sealed partial class RaftNode
     /// <summary>Last index that may be applied now.</summary>
     private ulong ApplicableIndex => Math.Min(PublicCommit, DurableIndex);
 
-    /// <summary>Returns everything that has accumulated. May be called while a write is in flight; the Ready then asks for no other write.</summary>
+    /// <summary>
+    /// Returns everything that has accumulated. May be called while a write is in flight; the Ready then asks for no other write.
+    /// </summary>
     public Ready TakeReady(TimeSpan now)
     {
         if (IsLeader)
@@ -298,8 +304,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that everything that <paramref name="ready"/> asked to persist is durable. If that includes a snapshot, it is installed and counts as
-    /// applied.
+    /// Notes that everything that <paramref name="ready"/> asked to persist is durable. If that includes a snapshot, it is installed and
+    /// counts as applied.
     /// </summary>
     public void Advance(Ready ready)
     {
@@ -338,8 +344,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns whether <paramref name="message"/> says something that a crash could make untrue: a term, a vote or a log position that is not
-    /// durable.
+    /// Returns whether <paramref name="message"/> says something that a crash could make untrue: a term, a vote or a log position that is
+    /// not durable.
     /// </summary>
     private bool DependsOnWrite(Message message)
     {
@@ -357,8 +363,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns whether <paramref name="message"/> may leave after the write that begins now. A snapshot is written alone: entries that came after it
-    /// wait for the next write, and so do their acknowledgements.
+    /// Returns whether <paramref name="message"/> may leave after the write that begins now. A snapshot is written alone: entries that came
+    /// after it wait for the next write, and so do their acknowledgements.
     /// </summary>
     private bool IsCoveredByWrite(Message message) =>
         message.MsgType != MessageType.MsgAppendResponse || message.Reject || message.Index <= _log.WritingIndex;
@@ -443,7 +449,8 @@ public sealed partial class RaftNode
             _applyingBytes -= _applying.Dequeue().Bytes;
     }
 
-    private void Evict() => _log.Evict(LastIndexOfAllFollowers(), _config.MaxCachedLogBytes, _config.MaxCachedLogBytes + _config.MaxPendingBytes);
+    private void Evict() =>
+        _log.Evict(LastIndexOfAllFollowers(), _config.MaxCachedLogBytes, _config.MaxCachedLogBytes + _config.MaxPendingBytes);
 
     /// <summary>Returns the last index that all followers of this peer are known to have. Only a leader has followers.</summary>
     private ulong LastIndexOfAllFollowers()

@@ -22,12 +22,14 @@ public sealed record Ready
     public IReadOnlyList<Message> Messages { get; init; } = [];
 
     /// <summary>
-    /// The whole hard state; null if there is nothing to write. A new commit index alone needs no write, unless it has passed a configuration change.
+    /// The whole hard state; null if there is nothing to write. A new commit index alone needs no write, unless it has passed a
+    /// configuration change.
     /// </summary>
     public HardState? HardState { get; init; }
 
     /// <summary>
-    /// Entries to append to the durable log. The first may have the index of an earlier entry: it then replaces that entry and all that follow it.
+    /// Entries to append to the durable log. The first may have the index of an earlier entry: it then replaces that entry and all that
+    /// follow it.
     /// </summary>
     public IReadOnlyList<Entry> Entries { get; init; } = [];
 
@@ -36,7 +38,9 @@ public sealed record Ready
     /// </summary>
     public Snapshot? Snapshot { get; init; }
 
-    /// <summary>Messages that depend on the write of this Ready, such as votes and acknowledgements. Empty if there is nothing to write.</summary>
+    /// <summary>
+    /// Messages that depend on the write of this Ready, such as votes and acknowledgements. Empty if there is nothing to write.
+    /// </summary>
     public IReadOnlyList<Message> MessagesAfterPersist { get; init; } = [];
 
     /// <summary>Committed entries to apply. They are durable here, and each is handed out once, in order.</summary>
@@ -52,7 +56,8 @@ public sealed record Ready
     public IReadOnlyList<LogRead> LogReads { get; init; } = [];
 
     /// <summary>
-    /// Followers that need a snapshot, or, on a peer without a leader, voters that have no data; answered with <see cref="RaftNode.ProvideSnapshot"/>.
+    /// Followers that need a snapshot, or, on a peer without a leader, voters that have no data; answered with
+    /// <see cref="RaftNode.ProvideSnapshot"/>.
     /// </summary>
     public IReadOnlyList<SnapshotRequest> SnapshotRequests { get; init; } = [];
 
@@ -89,6 +94,8 @@ public readonly record struct ReadState(ulong RequestId, ulong Index);
 /// <param name="MaxBytes">The answer may stop at this size, but holds at least one entry.</param>
 public readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
 
-/// <summary>Requests a snapshot for the peer <paramref name="To"/>, which needs entries that are already compacted, or has no data.</summary>
+/// <summary>
+/// Requests a snapshot for the peer <paramref name="To"/>, which needs entries that are already compacted, or has no data.
+/// </summary>
 /// <param name="MinIndex">The lowest index that the snapshot may have. Any index from there up to the applied index is right.</param>
 public readonly record struct SnapshotRequest(ulong To, ulong MinIndex);

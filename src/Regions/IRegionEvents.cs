@@ -3,8 +3,8 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The events that regions, their peers and the store's workers report. They know no logger: the node logs these events, the simulation ignores
-/// them. Thread-safe.
+/// The events that regions, their peers and the store's workers report. They know no logger: the node logs these events, the simulation
+/// ignores them. Thread-safe.
 /// </summary>
 internal interface IRegionEvents
 {

@@ -9,7 +9,9 @@ internal static class MergeFailPoints
     /// <summary>An entry of a merge is synced; the peer doesn't know yet.</summary>
     public const string MergeSynced = "merge-synced";
 
-    /// <summary>The states of both regions are read to find out how a merge has ended; the source's peer hasn't drawn its conclusion.</summary>
+    /// <summary>
+    /// The states of both regions are read to find out how a merge has ended; the source's peer hasn't drawn its conclusion.
+    /// </summary>
     public const string MergeCompared = "merge-compared";
 
     /// <summary>Another region was merged into this one; the table of ranges still has both.</summary>

@@ -3,7 +3,9 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions;
 
-/// <summary>The settings of a region's peer. They are read from the configuration once; reference.conf says what each of them costs.</summary>
+/// <summary>
+/// The settings of a region's peer. They are read from the configuration once; reference.conf says what each of them costs.
+/// </summary>
 internal sealed record PeerConfig
 {
     public required ulong StoreId { get; init; }
@@ -14,7 +16,10 @@ internal sealed record PeerConfig
     /// <summary>The maximum size of one write, in bytes of keys and values.</summary>
     public int MaxEntryBytes { get; init; } = 8 << 20;
 
-    /// <summary>The maximum number of requests that are accepted and not done yet; a blind write is done when it is applied. Beyond it a peer answers <c>server_is_busy</c>.</summary>
+    /// <summary>
+    /// The maximum number of requests that are accepted and not done yet; a blind write is done when it is applied. Beyond it a peer
+    /// answers <c>server_is_busy</c>.
+    /// </summary>
     public int MaxPendingRequests { get; init; } = 16_384;
 
     /// <summary>The maximum size of all writes that are accepted and not applied yet.</summary>
@@ -27,12 +32,14 @@ internal sealed record PeerConfig
     public long LogCompactionThresholdBytes { get; init; } = 1L << 20;
 
     /// <summary>
-    /// Beyond this log size the leader compacts entries that followers still need, down to half of this size. Those followers get a snapshot.
+    /// Beyond this log size the leader compacts entries that followers still need, down to half of this size.
+    /// Those followers get a snapshot.
     /// </summary>
     public long LogLimitBytes { get; init; } = 8L << 20;
 
     /// <summary>
-    /// Replaces <see cref="LogLimitBytes"/>, if it is higher, for the entries that a follower needs while it responds or receives a snapshot.
+    /// Replaces <see cref="LogLimitBytes"/>, if it is higher, for the entries that a follower needs while it responds or receives
+    /// a snapshot.
     /// </summary>
     public long CatchUpLogLimitBytes { get; init; } = 128L << 20;
 
@@ -43,14 +50,19 @@ internal sealed record PeerConfig
     public ulong IdleLogEntries { get; init; } = 64;
 
     /// <summary>
-    /// How long a peer that has lost its leadership waits to learn the outcome of its proposals. After that it reports them as undetermined.
+    /// How long a peer that has lost its leadership waits to learn the outcome of its proposals.
+    /// After that it reports them as undetermined.
     /// </summary>
     public int UndeterminedAfterTicks { get; init; } = 40;
 
-    /// <summary>The number of ticks without activity after which a leader asks its followers to hibernate with it. 0 disables hibernation.</summary>
+    /// <summary>
+    /// The number of ticks without activity after which a leader asks its followers to hibernate with it. 0 disables hibernation.
+    /// </summary>
     public int HibernateAfterTicks { get; init; }
 
-    /// <summary>The maximum time that a request waits for another transaction's lock. Requests that set no timeout wait this long.</summary>
+    /// <summary>
+    /// The maximum time that a request waits for another transaction's lock. Requests that set no timeout wait this long.
+    /// </summary>
     public TimeSpan LockWaitLimit { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>How often the deadlock detector is told again of waits that go on, in ticks.</summary>
@@ -62,12 +74,14 @@ internal sealed record PeerConfig
     /// <summary>The memory that all peers of the store share for these locks.</summary>
     public MemoryQuota LockMemory { get; init; } = new(100L << 20);
 
-    /// <summary>The newest write records that the peers of the store have proposed. All peers share one table, whether they lead or not.</summary>
+    /// <summary>
+    /// The newest write records that the peers of the store have proposed. All peers share one table, whether they lead or not.
+    /// </summary>
     public required ProposedWrites ProposedWrites { get; init; }
 
     /// <summary>
-    /// How far the timestamp of a read may be ahead of PD's clock. After a read further ahead, transactions fall back to two-phase commit until PD
-    /// has caught up.
+    /// How far the timestamp of a read may be ahead of PD's clock. After a read further ahead, transactions fall back to two-phase commit
+    /// until PD has caught up.
     /// </summary>
     public TimeSpan MaxReadAhead { get; init; } = TimeSpan.FromSeconds(2);
 
@@ -77,8 +91,8 @@ internal sealed record PeerConfig
     public SplitSettings Split { get; init; } = new();
 
     /// <summary>
-    /// How long a region that has prepared a merge waits for its replicas and for the other region, in ticks. Then the merge is rolled back. The region
-    /// serves no requests meanwhile.
+    /// How long a region that has prepared a merge waits for its replicas and for the other region, in ticks. Then the merge is rolled
+    /// back. The region serves no requests meanwhile.
     /// </summary>
     public int MergePatienceTicks { get; init; } = 50;
 

@@ -7,9 +7,10 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The part of a peer's state that its store can read without asking it: the leader that the peer follows, and the safe timestamp up to which it
-/// serves stale reads. A <see cref="ReadState"/> guarantees that transactions which commit in the region at or below its timestamp do so by entries
-/// up to its index. That stays true whoever leads, so the peer may use the timestamp as soon as it has applied that index. Thread-safe.
+/// The part of a peer's state that its store can read without asking it: the leader that the peer follows, and the safe timestamp up to
+/// which it serves stale reads. A <see cref="ReadState"/> guarantees that transactions which commit in the region at or below its timestamp
+/// do so by entries up to its index. That stays true whoever leads, so the peer may use the timestamp as soon as it has applied that index.
+/// Thread-safe.
 /// </summary>
 internal sealed class ReadProgress(MetaPeer self)
 {
@@ -20,7 +21,8 @@ internal sealed class ReadProgress(MetaPeer self)
     private ulong _appliedIndex;
     private ReadState _reached = new();
 
-    // Read states whose index is not applied here yet: the oldest one, so that a peer that is always behind makes progress too, and the newest one.
+    // Read states whose index is not applied here yet: the oldest one, so that a peer that is always behind makes progress too, and the
+    // newest one.
     private ReadState? _next;
     private ReadState? _newest;
 
@@ -137,7 +139,8 @@ internal sealed class ReadProgressTable
         _byRegion[regionId] = progress;
     }
 
-    public void Remove(ulong regionId, ReadProgress progress) => _byRegion.TryRemove(new KeyValuePair<ulong, ReadProgress>(regionId, progress));
+    public void Remove(ulong regionId, ReadProgress progress) =>
+        _byRegion.TryRemove(new KeyValuePair<ulong, ReadProgress>(regionId, progress));
 
     public ReadProgress? Find(ulong regionId) => _byRegion.GetValueOrDefault(regionId);
 
@@ -149,8 +152,8 @@ internal sealed class ReadProgressTable
     };
 
     /// <summary>
-    /// Returns the lowest safe timestamp of the peers in a range of region keys; 0 if no peer has one. An empty end key stands for the end of the key
-    /// space. A new peer without a safe timestamp does not count.
+    /// Returns the lowest safe timestamp of the peers in a range of region keys; 0 if no peer has one. An empty end key stands for the end
+    /// of the key space. A new peer without a safe timestamp does not count.
     /// </summary>
     public ulong SafeTsOf(ByteString startKey, ByteString endKey)
     {

@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Counts the requests and data that a region's peer has served since it started. The readers add what they have read, so that part is thread-safe.
-/// The rest belongs to the peer's thread.
+/// Counts the requests and data that a region's peer has served since it started. The readers add what they have read, so that part is
+/// thread-safe. The rest belongs to the peer's thread.
 /// </summary>
 internal sealed class RegionLoad(StoreCounters store)
 {
@@ -47,6 +47,7 @@ internal readonly record struct LoadTotals(
     long WrittenBytes, long WrittenRows, long ReadBytes, long ReadRows, long WriteRequests, long ReadRequests, TimeSpan ScanTime = default)
 {
     public static LoadTotals operator -(LoadTotals now, LoadTotals then) => new(
-        now.WrittenBytes - then.WrittenBytes, now.WrittenRows - then.WrittenRows, now.ReadBytes - then.ReadBytes, now.ReadRows - then.ReadRows,
+        now.WrittenBytes - then.WrittenBytes, now.WrittenRows - then.WrittenRows, now.ReadBytes - then.ReadBytes,
+        now.ReadRows - then.ReadRows,
         now.WriteRequests - then.WriteRequests, now.ReadRequests - then.ReadRequests, now.ScanTime - then.ScanTime);
 }

@@ -7,9 +7,9 @@ namespace TiKvActors.Regions;
 /// <summary>Tracks which key ranges of a store belong to a region. Updated by the store and its peers. Thread-safe.</summary>
 internal sealed class RegionRanges
 {
-    // The ranges whose rows are here, and the ranges of snapshots that are being received. A peer that is being replaced by a snapshot with a
-    // narrower range has both. The installation deletes the old range, so no other region may use that range before the installation is done. Guarded
-    // by _gate.
+    // The ranges whose rows are here, and the ranges of snapshots that are being received. A peer that is being replaced by a snapshot with
+    // a narrower range has both. The installation deletes the old range, so no other region may use that range before the installation is
+    // done. Guarded by _gate.
     private readonly Dictionary<ulong, Region> _owned = [];
     private readonly Dictionary<ulong, Region> _incoming = [];
 
@@ -29,7 +29,8 @@ internal sealed class RegionRanges
 
     /// <summary>Reserves the range of a region before its snapshot is received.</summary>
     /// <returns>
-    /// False if the range overlaps another region's. In that case this store hasn't applied a split yet, or has to remove an old peer first.
+    /// False if the range overlaps another region's. In that case this store hasn't applied a split yet,
+    /// or has to remove an old peer first.
     /// </returns>
     public bool TryReserve(Region region)
     {
@@ -57,8 +58,8 @@ internal sealed class RegionRanges
     }
 
     /// <summary>
-    /// Records that the regions' rows are here, and only in these ranges. The regions were found on disk, installed from a snapshot, or created by a
-    /// split. All regions of a split change in one call.
+    /// Records that the regions' rows are here, and only in these ranges. The regions were found on disk, installed from a snapshot, or
+    /// created by a split. All regions of a split change in one call.
     /// </summary>
     public void Own(params IReadOnlyList<Region> regions)
     {
@@ -91,7 +92,9 @@ internal sealed class RegionRanges
         }
     }
 
-    /// <summary>Passes the range of a merged region on to the target of the merge, in one step: no other region can take it in between.</summary>
+    /// <summary>
+    /// Passes the range of a merged region on to the target of the merge, in one step: no other region can take it in between.
+    /// </summary>
     /// <param name="target">The target as the merge left it.</param>
     public void Merge(ulong sourceId, Region target)
     {

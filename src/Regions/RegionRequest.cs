@@ -12,8 +12,8 @@ using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// A request on its way through a peer. The peer checks and orders requests and decides when they run; the subclass knows the answer. Every request
-/// is completed exactly once, with <see cref="Fail"/> or with the subclass's own method.
+/// A request on its way through a peer. The peer checks and orders requests and decides when they run; the subclass knows the answer. Every
+/// request is completed exactly once, with <see cref="Fail"/> or with the subclass's own method.
 /// </summary>
 /// <param name="context">The region, epoch and peer that the caller sent the request to.</param>
 /// <param name="deadline">The monotonic time at which the caller stops waiting for an answer.</param>
@@ -52,8 +52,8 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public abstract bool IsScan { get; }
 
     /// <summary>
-    /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory. After an exception, such a request
-    /// can be executed again.
+    /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory. After an exception,
+    /// such a request can be executed again.
     /// </summary>
     public virtual bool IsQuick => false;
 
@@ -79,17 +79,21 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>Returns whether this request, if it reads at a timestamp, reads the key.</summary>
     public virtual bool Covers(ByteString key) => false;
 
-    /// <summary>Reads and answers. On a reader's thread, an exception fails the request. See <see cref="IsQuick"/> for the peer's thread.</summary>
+    /// <summary>
+    /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="IsQuick"/> for the peer's thread.
+    /// </summary>
     /// <param name="region">The region at the moment when the read was found to be linearizable. Its range bounds scans.</param>
     public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
-    /// <summary>Completes the request because its data cannot be read. The client should report this instead of trying again. Thread-safe.</summary>
+    /// <summary>
+    /// Completes the request because its data cannot be read. The client should report this instead of trying again. Thread-safe.
+    /// </summary>
     public abstract void FailRead(string why);
 }
 
 /// <summary>
-/// Asks for a read index: the index that a replica must have applied before the caller's read there is linearizable. The caller waits for that and
-/// reads by itself.
+/// Asks for a read index: the index that a replica must have applied before the caller's read there is linearizable. The caller waits for
+/// that and reads by itself.
 /// </summary>
 internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadRequest(context, deadline)
 {
@@ -115,7 +119,8 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
     public abstract void Succeed();
 
     public override ByteString? PickKey(Random random) => Mutations.Count == 0 ? null
-        : Mutations[random.Next(Mutations.Count)] is var picked ? picked.Put?.Key ?? picked.Delete?.Key ?? picked.DeleteRange?.StartKey : null;
+        : Mutations[random.Next(Mutations.Count)] is var picked ? picked.Put?.Key ?? picked.Delete?.Key ?? picked.DeleteRange?.StartKey
+        : null;
 
     public override Error? CheckKeys(Region region)
     {
@@ -142,8 +147,8 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>
-/// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A request has one step or several.
-/// Each step latches its keys, reads and writes anew.
+/// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A request has one step or
+/// several. Each step latches its keys, reads and writes anew.
 /// </summary>
 internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -161,40 +166,44 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public KnownLocks? KnownLocks { get; set; }
 
     /// <summary>
-    /// The timestamp at which the request reads; 0 if it reads at none. Commit timestamps that this leader chooses from now on are above it.
+    /// The timestamp at which the request reads; 0 if it reads at none. Commit timestamps that this leader chooses from now on are
+    /// above it.
     /// </summary>
     public virtual ulong ReadTs => 0;
 
     /// <summary>
-    /// True if a <see cref="WriteRequest"/> may write keys of this kind. The request then reads a snapshot in which everything proposed before it is
-    /// applied.
+    /// True if a <see cref="WriteRequest"/> may write keys of this kind. The request then reads a snapshot in which everything proposed
+    /// before it is applied.
     /// </summary>
     public abstract bool MayConflictWithBlindWrites { get; }
 
-    /// <summary>True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are in memory.</summary>
+    /// <summary>
+    /// True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are in memory.
+    /// </summary>
     public virtual bool IsQuick => Keys.Count is > 0 and <= QuickKeys;
 
     /// <summary>
-    /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans, so that a get never waits
-    /// behind one.
+    /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans, so that a get never
+    /// waits behind one.
     /// </summary>
     public virtual bool IsScan => Keys.Count == 0;
 
     /// <summary>
-    /// Reads the keys, decides, and keeps the decision for <see cref="Conclude"/>. Runs on any thread. An exception fails the request, except in a
-    /// first attempt that reads only from memory: then this method is called again.
+    /// Reads the keys, decides, and keeps the decision for <see cref="Conclude"/>. Runs on any thread. An exception fails the request,
+    /// except in a first attempt that reads only from memory: then this method is called again.
     /// </summary>
     public abstract void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
     /// <summary>
-    /// Returns what the request wants to do. Runs on the peer's thread, so that no other request gets between the decision and its proposal.
+    /// Returns what the request wants to do. Runs on the peer's thread, so that no other request gets between the decision and
+    /// its proposal.
     /// </summary>
     /// <param name="highestReadTs">The highest timestamp at which the region was ever read; null if it is not known.</param>
     public abstract LatchedStep Conclude(ulong? highestReadTs);
 
     /// <summary>
-    /// Moves on to the next step, if there is one. Called when the writes that <see cref="Conclude"/> returned are certain to be applied, or when it
-    /// returned none.
+    /// Moves on to the next step, if there is one. Called when the writes that <see cref="Conclude"/> returned are certain to be applied,
+    /// or when it returned none.
     /// </summary>
     /// <returns>True if another step follows. <see cref="Keys"/> are then the keys of that step.</returns>
     public virtual bool HasNextStep() => false;
@@ -206,21 +215,23 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public virtual void Deadlocked(Deadlock deadlock) => throw new InvalidOperationException($"{GetType().Name} never waits for locks");
 
     /// <summary>
-    /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next request that waits for the
-    /// lock is woken.
+    /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next request that waits
+    /// for the lock is woken.
     /// </summary>
     public virtual bool ClientWillRetry => false;
 
     /// <summary>
-    /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait for locks on these keys stop
-    /// waiting.
+    /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait for locks on these
+    /// keys stop waiting.
     /// </summary>
     public virtual ulong ReleasingStartTs => 0;
 
     /// <summary>False if the request only deletes data or releases locks. Such requests are accepted even if the disk is full.</summary>
     public virtual bool AddsData => true;
 
-    /// <summary>Completes the request because its keys cannot be read. The client should report this instead of trying again. Thread-safe.</summary>
+    /// <summary>
+    /// Completes the request because its keys cannot be read. The client should report this instead of trying again. Thread-safe.
+    /// </summary>
     public abstract void FailRead(string why);
 
     public override ByteString? PickKey(Random random) => Keys.Count == 0 ? null : Keys[random.Next(Keys.Count)];
@@ -245,8 +256,8 @@ internal abstract record LatchedStep
     internal sealed record Write(IReadOnlyList<Request> Mutations, int Bytes) : LatchedStep
     {
         /// <summary>
-        /// If not 0, a commit timestamp, or a lower bound of one, that was chosen above all earlier reads. A later read at or above it has to see
-        /// these writes.
+        /// If not 0, a commit timestamp, or a lower bound of one, that was chosen above all earlier reads. A later read at or above it has
+        /// to see these writes.
         /// </summary>
         public ulong AsyncCommitTs { get; init; }
 
@@ -257,7 +268,8 @@ internal abstract record LatchedStep
         public IReadOnlyList<TakenLock> Locked { get; init; } = [];
 
         /// <summary>
-        /// If not empty, the mutations only set these pessimistic locks. Losing them does no harm, so that the leader may keep them in memory.
+        /// If not empty, the mutations only set these pessimistic locks. Losing them does no harm, so that the leader may keep them
+        /// in memory.
         /// </summary>
         public IReadOnlyList<TakenLock> Pessimistic { get; init; } = [];
 
@@ -291,8 +303,8 @@ internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, Met
 }
 
 /// <summary>
-/// Splits the region at keys as the data engine stores them. A key at which the region already begins is skipped, so the request may safely be
-/// repeated.
+/// Splits the region at keys as the data engine stores them. A key at which the region already begins is skipped, so the request may safely
+/// be repeated.
 /// </summary>
 internal abstract class SplitRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -317,8 +329,8 @@ internal abstract class SplitRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>
-/// Merges the region into an adjacent one. Success means only that the merge is prepared. It is rolled back if the other region has changed, or if a
-/// replica doesn't respond.
+/// Merges the region into an adjacent one. Success means only that the merge is prepared. It is rolled back if the other region has
+/// changed, or if a replica doesn't respond.
 /// </summary>
 internal abstract class MergeRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -331,7 +343,8 @@ internal abstract class MergeRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>
-/// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves a joint configuration.
+/// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves a joint
+/// configuration.
 /// </summary>
 internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {

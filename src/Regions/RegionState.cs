@@ -11,8 +11,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The rules by which configuration changes, splits and merges change a region. All functions are pure. A <see cref="Region"/> is treated as immutable
-/// everywhere: a change makes a new one.
+/// The rules by which configuration changes, splits and merges change a region. All functions are pure. A <see cref="Region"/> is treated
+/// as immutable everywhere: a change makes a new one.
 /// </summary>
 internal static class RegionState
 {
@@ -27,8 +27,8 @@ internal static class RegionState
     };
 
     /// <summary>
-    /// Returns the tombstone that stays of a removed peer. It holds the region as of the removal, and the removed peer itself: the peer's id must
-    /// never be used again, and a restart that finishes the destruction needs the id to find the peer's journal.
+    /// Returns the tombstone that stays of a removed peer. It holds the region as of the removal, and the removed peer itself: the peer's
+    /// id must never be used again, and a restart that finishes the destruction needs the id to find the peer's journal.
     /// </summary>
     public static RegionLocalState Tombstone(Region region, MetaPeer self)
     {
@@ -38,7 +38,9 @@ internal static class RegionState
         return new RegionLocalState { State = PeerState.Tombstone, Region = last };
     }
 
-    /// <summary>Returns whether this is the tombstone of a region that was merged here. Its rows belong to the target of the merge.</summary>
+    /// <summary>
+    /// Returns whether this is the tombstone of a region that was merged here. Its rows belong to the target of the merge.
+    /// </summary>
     public static bool IsMerged(RegionLocalState? state) => state is { State: PeerState.Tombstone, MergeState: not null };
 
     public static MetaPeer? FindPeer(Region region, ulong peerId) => region.Peers.FirstOrDefault(p => p.Id == peerId);
@@ -83,8 +85,8 @@ internal static class RegionState
     }
 
     /// <summary>
-    /// Returns the Raft configuration change for a request. Several changes enter a joint configuration, which has to be left explicitly; a request
-    /// without changes leaves it.
+    /// Returns the Raft configuration change for a request. Several changes enter a joint configuration, which has to be left explicitly; a
+    /// request without changes leaves it.
     /// </summary>
     public static ConfChangeV2 ToConfChange(ChangePeerV2Request request)
     {
@@ -111,8 +113,8 @@ internal static class RegionState
                 return (error, region);
         }
 
-        // Raft always enters a joint configuration for several changes, and the leader leaves it when it sees the peers' roles. Without a voter among
-        // the changes no role would show it.
+        // Raft always enters a joint configuration for several changes, and the leader leaves it when it sees the peers' roles. Without a
+        // voter among the changes no role would show it.
         if (joint && !IsJoint(next))
             return ($"{request.Changes.Count} changes of region {region.Id} involve no voter: make them one at a time", region);
 
@@ -216,8 +218,8 @@ internal static class RegionState
     public const ulong FlashbackFlag = 4;
 
     /// <summary>
-    /// Returns the region at the beginning or at the end of a flashback. The start timestamp stays after the end, so that a client that missed the
-    /// answer can repeat its request.
+    /// Returns the region at the beginning or at the end of a flashback. The start timestamp stays after the end, so that a client that
+    /// missed the answer can repeat its request.
     /// </summary>
     /// <param name="startTs">The start timestamp of the flashback that begins; 0 ends it.</param>
     public static Region WithFlashback(Region region, ulong startTs)
@@ -230,8 +232,8 @@ internal static class RegionState
     }
 
     /// <returns>
-    /// Null if the region accepts a command with these flags. During a flashback it accepts only the flashback's commands, otherwise only other
-    /// commands.
+    /// Null if the region accepts a command with these flags. During a flashback it accepts only the flashback's commands, otherwise only
+    /// other commands.
     /// </returns>
     public static Error? CheckFlashback(Region region, ulong flags) => (region.IsInFlashback, (flags & FlashbackFlag) != 0) switch
     {
@@ -303,8 +305,8 @@ internal static class RegionState
 
     /// <summary>Returns the tombstone of a peer. The appliers must have stopped applying its entries.</summary>
     /// <param name="seen">
-    /// The region as its peer last saw it. The appliers may have split it since. Only the range that the split left to it is deleted, not the ranges
-    /// of the new regions. A peer without an epoch never had data, whatever the engine has stored under the region's id.
+    /// The region as its peer last saw it. The appliers may have split it since. Only the range that the split left to it is deleted, not
+    /// the ranges of the new regions. A peer without an epoch never had data, whatever the engine has stored under the region's id.
     /// </param>
     public static RegionLocalState TombstoneOf(IDataEngine engine, Region seen, MetaPeer self)
     {

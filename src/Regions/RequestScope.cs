@@ -21,7 +21,8 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
     public (int Bytes, int Rows) Sent { get; private set; }
 
     /// <summary>
-    /// Sends the response. If it is too large for the caller, an error that says so is sent instead, because Akka's remoting would drop the response.
+    /// Sends the response. If it is too large for the caller, an error that says so is sent instead, because Akka's remoting would drop
+    /// the response.
     /// </summary>
     public void Respond(IMessage response)
     {

@@ -26,8 +26,8 @@ internal enum BackoffKind
 }
 
 /// <summary>
-/// Computes the pauses between the attempts of one call. Each kind of failure has its own exponential backoff. Half of each pause is random, so that
-/// callers that failed together do not return together.
+/// Computes the pauses between the attempts of one call. Each kind of failure has its own exponential backoff. Half of each pause is
+/// random, so that callers that failed together do not return together.
 /// </summary>
 internal sealed class Backoff(Func<double> random)
 {

@@ -37,7 +37,9 @@ internal sealed class CachedRegion
 
     public bool Contains(ByteString requestKey) => RegionKeys.Contains(Start.Span, End.Span, requestKey.Span);
 
-    /// <summary>Returns whether the region contains the keys just below <paramref name="end"/>. An empty end is the end of all keys.</summary>
+    /// <summary>
+    /// Returns whether the region contains the keys just below <paramref name="end"/>. An empty end is the end of all keys.
+    /// </summary>
     public bool ContainsBelow(ByteString end) =>
         (end.IsEmpty || Start.Span.SequenceCompareTo(end.Span) < 0) && RegionKeys.CompareEnds(end.Span, End.Span) <= 0;
 
@@ -52,7 +54,8 @@ internal sealed class CachedRegion
     }
 
     /// <summary>
-    /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests already go to another peer.
+    /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests already go to
+    /// another peer.
     /// </summary>
     public void SwitchToNextVoter(Peer asked)
     {

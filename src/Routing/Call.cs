@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Routing;
 
 /// <summary>
-/// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so far. The parts of a batch call
-/// share this state (<see cref="ForPart"/>), but each part pauses on its own.
+/// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so far. The parts of a
+/// batch call share this state (<see cref="ForPart"/>), but each part pauses on its own.
 /// </summary>
 internal sealed class Call
 {
@@ -38,10 +38,14 @@ internal sealed class Call
 
     public Call ForPart() => new(_shared, _kind);
 
-    /// <summary>Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes or reads.</summary>
+    /// <summary>
+    /// Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes or reads.
+    /// </summary>
     public Call ForAuxiliaryRequests() => new(_shared, CallKind.Read);
 
-    /// <summary>Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of it.</summary>
+    /// <summary>
+    /// Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of it.
+    /// </summary>
     public CallAttempt StartAttempt(TimeSpan timeout) =>
         new(TimeSpan.FromTicks(Math.Min(timeout.Ticks, Remaining.Ticks)), _shared.Environment.Time, Cancellation);
 
@@ -71,13 +75,17 @@ internal sealed class Call
     /// <summary>True if the last attempt failed because of another transaction's lock.</summary>
     public bool FailedOnLock => _shared.Last.Problem == Problem.Locked;
 
-    /// <summary>True if the last attempt failed because a store refused more work, or because its answer would have been too large.</summary>
+    /// <summary>
+    /// True if the last attempt failed because a store refused more work, or because its answer would have been too large.
+    /// </summary>
     public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
 
     public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
 
     /// <summary>Records that the answer to a request was lost.</summary>
-    /// <exception cref="Exception">The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).</exception>
+    /// <exception cref="Exception">
+    /// The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).
+    /// </exception>
     public void RecordLostAnswer(string text)
     {
         MarkUndeterminedUnlessRead();
@@ -109,8 +117,8 @@ internal sealed class Call
             throw Cancelled();
         }
 
-        // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of the earlier failures. If no
-        // failure was recorded, the caller reports the timeout itself.
+        // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of the earlier
+        // failures. If no failure was recorded, the caller reports the timeout itself.
         if (pause >= remaining && Volatile.Read(ref _shared.FailedAttempts) > 0)
             throw TimeoutFailure();
     }

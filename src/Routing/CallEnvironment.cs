@@ -34,7 +34,8 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     }
 
     /// <summary>
-    /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has its own field for that.
+    /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has its own field
+    /// for that.
     /// </summary>
     public virtual string? RefusalIn(IRegionResponse response) => null;
 

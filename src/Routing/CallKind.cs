@@ -10,8 +10,8 @@ internal enum CallKind
     IdempotentWrite,
 
     /// <summary>
-    /// A repetition may have a different effect, because the first attempt may have changed the value that the second one compares with. The client
-    /// does not try again; the outcome is unknown.
+    /// A repetition may have a different effect, because the first attempt may have changed the value that the second one compares with.
+    /// The client does not try again; the outcome is unknown.
     /// </summary>
     ConditionalWrite,
 }

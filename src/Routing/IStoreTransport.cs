@@ -31,7 +31,8 @@ internal interface IPdCalls
 }
 
 /// <summary>
-/// Records whether a request was sent. A sender and a caller that gives up may both use it at the same time; the first of them decides. Thread-safe.
+/// Records whether a request was sent. A sender and a caller that gives up may both use it at the same time; the first of them decides.
+/// Thread-safe.
 /// </summary>
 internal sealed class Delivery
 {
@@ -41,7 +42,9 @@ internal sealed class Delivery
 
     private int _state;
 
-    /// <summary>Called before the request is handed to the network, possibly more than once. Returns false if the caller has given up.</summary>
+    /// <summary>
+    /// Called before the request is handed to the network, possibly more than once. Returns false if the caller has given up.
+    /// </summary>
     public bool TryMarkSent() => Interlocked.CompareExchange(ref _state, Sent, Waiting) != NeverSent;
 
     /// <summary>Records that the request was not sent after all.</summary>

@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Routing;
 
 /// <summary>
-/// The regions that the client knows, sorted and without overlaps. It also keeps doubted regions, which are known to be outdated, for ranges about
-/// which nothing better is known. They are used while PD is unavailable. Thread-safe; each read sees a consistent state.
+/// The regions that the client knows, sorted and without overlaps. It also keeps doubted regions, which are known to be outdated, for
+/// ranges about which nothing better is known. They are used while PD is unavailable. Thread-safe; each read sees a consistent state.
 /// </summary>
 internal sealed class RegionCache
 {
@@ -26,7 +26,9 @@ internal sealed class RegionCache
         return index >= 0 && regions[index].Contains(requestKey) ? regions[index] : null;
     }
 
-    /// <summary>Returns the region of the keys just below <paramref name="end"/>; null if none is known. An empty end is the end of all keys.</summary>
+    /// <summary>
+    /// Returns the region of the keys just below <paramref name="end"/>; null if none is known. An empty end is the end of all keys.
+    /// </summary>
     public CachedRegion? FindBelow(ByteString end) => FindBelow(_byStart, end);
 
     /// <inheritdoc cref="FindBelow(ByteString)"/>
@@ -98,8 +100,8 @@ internal sealed class RegionCache
     private static bool StartsBefore(ByteString start, ByteString end) => end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0;
 
     /// <summary>
-    /// Compares two overlapping regions. Their versions are comparable, because a split gives all resulting regions a higher version than the
-    /// original region had.
+    /// Compares two overlapping regions. Their versions are comparable, because a split gives all resulting regions a higher version than
+    /// the original region had.
     /// </summary>
     private static bool IsNewer(CachedRegion known, CachedRegion other)
     {

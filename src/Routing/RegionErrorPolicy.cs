@@ -58,7 +58,8 @@ internal static class RegionErrorPolicy
                 return RegionReaction.TryAgain(BackoffKind.RegionMiss) with { DropStore = true };
 
             case RegionErrorKind.RegionNotFound:
-                // The peer is being removed, or the store does not know the region yet. PD may still name this store, so ask another peer first.
+                // The peer is being removed, or the store does not know the region yet. PD may still name this store,
+                // so ask another peer first.
                 asked.SwitchToNextVoter(askedPeer);
                 cache.Drop(asked);
                 return RegionReaction.TryAgain(BackoffKind.RegionMiss, Problem.NoLeader);

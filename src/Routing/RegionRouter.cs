@@ -6,7 +6,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Routing;
 
 /// <summary>
-/// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Tries again where it is safe. Thread-safe.
+/// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Tries again where it is safe.
+/// Thread-safe.
 /// </summary>
 internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport transport, CallEnvironment environment)
 {
@@ -66,10 +67,12 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
     }
 
-    /// <summary>Sends a request to one region, once. If that fails, corrects the cache and makes the necessary pause before it returns.</summary>
+    /// <summary>
+    /// Sends a request to one region, once. If that fails, corrects the cache and makes the necessary pause before it returns.
+    /// </summary>
     /// <param name="build">
-    /// Creates the request. If it has no context, it gets a <see cref="NewContext"/>. Every attempt gets a new request, because an abandoned one may
-    /// still be in use.
+    /// Creates the request. If it has no context, it gets a <see cref="NewContext"/>. Every attempt gets a new request, because an
+    /// abandoned one may still be in use.
     /// </param>
     /// <param name="replicas">The replicas that may answer. Null: only the leader.</param>
     /// <returns>The response. Null: the caller must locate the region again, which may have been split or merged, and try again.</returns>
@@ -153,7 +156,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 throw call.Cancelled();
 
             case OperationCanceledException when !delivery.MayHaveArrived():
-                // The request was still in this client's queue. That says nothing about the store; requests that were sent show whether it answers.
+                // The request was still in this client's queue. That says nothing about the store; requests that were sent show whether
+                // it answers.
                 text = $"the request could not be sent to store {peer.StoreId} at {address} within {timeout.TotalSeconds:0.###} s";
                 call.Failed(Problem.ServerIsBusy, $"{text}: too many requests are waiting for that store");
                 await call.PauseAsync(BackoffKind.ServerIsBusy).ConfigureAwait(false);
@@ -254,7 +258,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     {
         var key = end.IsEmpty ? AboveAllKeys : keys.ToRegionKey(end);
         var doubted = Cache.FindDoubtedBelow(end);
-        var response = await AskAsync<GetRegionResponse>(call, doubted, () => new GetRegionRequest { RegionKey = key }).ConfigureAwait(false);
+        var response = await AskAsync<GetRegionResponse>(
+            call, doubted, () => new GetRegionRequest { RegionKey = key }).ConfigureAwait(false);
         if (response is null)
             return RestoreToCache(doubted!);
         if (AddToCache(call, response.Region, response.Leader) is { } holding && holding.ContainsBelow(end))
@@ -265,8 +270,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <summary>
-    /// Asks PD about a region. While PD is unavailable, stores continue to work, and the client uses the regions that it knew last. Errors from the
-    /// stores correct these as far as possible.
+    /// Asks PD about a region. While PD is unavailable, stores continue to work, and the client uses the regions that it knew last. Errors
+    /// from the stores correct these as far as possible.
     /// </summary>
     /// <returns>Null if PD is unavailable and <paramref name="doubted"/> can be used instead.</returns>
     private async Task<TResponse?> AskAsync<TResponse>(Call call, CachedRegion? doubted, Func<IPdRequest> build)
@@ -281,7 +286,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         return doubted;
     }
 
-    /// <returns>The region, even if the cache knows a newer one that overlaps it: the store then answers with the current regions.</returns>
+    /// <returns>
+    /// The region, even if the cache knows a newer one that overlaps it: the store then answers with the current regions.
+    /// </returns>
     private CachedRegion? AddToCache(Call call, Protocol.Metapb.Region? region, Protocol.Metapb.Peer? leader)
     {
         try

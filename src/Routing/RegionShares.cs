@@ -30,30 +30,35 @@ internal readonly record struct ShareItem(int Index, ByteString RequestKey, int 
 }
 
 /// <summary>
-/// Splits a batch call into requests to regions. The items of a region are sent in requests of limited size, several at a time. If regions change,
-/// the remaining items are grouped again.
+/// Splits a batch call into requests to regions. The items of a region are sent in requests of limited size, several at a time. If regions
+/// change, the remaining items are grouped again.
 /// </summary>
 internal sealed class RegionShares(RegionRouter router, CallEnvironment environment)
 {
-    /// <summary>The number of requests into which a request is split after a busy store refused it, because its answer may have been too large.</summary>
+    /// <summary>
+    /// The number of requests into which a request is split after a busy store refused it, because its answer may have been too large.
+    /// </summary>
     private const int Pieces = 8;
 
     private const int MaxSplits = 256;
 
     /// <summary>
-    /// Groups the keys at which regions shall be split. The caller sends one group after the other, because a store that gets thousands of regions at once
-    /// doesn't answer in time.
+    /// Groups the keys at which regions shall be split. The caller sends one group after the other, because a store that gets thousands of
+    /// regions at once doesn't answer in time.
     /// </summary>
     public static IEnumerable<IReadOnlyList<ByteString>> GroupSplitKeys(IEnumerable<ByteString> requestKeys) =>
         requestKeys.Distinct().Order(ByteStringOrder.Instance).Chunk(MaxSplits);
 
     /// <param name="send">Sends the items to one region, once. Returns the items that must be sent again.</param>
-    /// <param name="hasLargeAnswers">True if answers may exceed the maximum size. A store refuses such requests with the error that it is busy.</param>
+    /// <param name="hasLargeAnswers">
+    /// True if answers may exceed the maximum size. A store refuses such requests with the error that it is busy.
+    /// </param>
     public Task RunAsync(
         Call call, IReadOnlyList<ShareItem> items,
         Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send, bool hasLargeAnswers = false) =>
         RunAsync(
-            call, items, send, new SemaphoreSlim(environment.Limits.MaxParallelShares), environment.Limits.MaxBatchRequests, hasLargeAnswers);
+            call, items, send, new SemaphoreSlim(environment.Limits.MaxParallelShares),
+            environment.Limits.MaxBatchRequests, hasLargeAnswers);
 
     private async Task RunAsync(
         Call call, IReadOnlyList<ShareItem> items, Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
@@ -92,7 +97,9 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
         }
     }
 
-    /// <summary>Returns the exception for the whole call. If the outcome of one request is unknown, so is the outcome of the call.</summary>
+    /// <summary>
+    /// Returns the exception for the whole call. If the outcome of one request is unknown, so is the outcome of the call.
+    /// </summary>
     private Exception CombineFailures(Call call, Task[] sends)
     {
         var failures = sends.Select(s => s.Exception?.InnerException).OfType<Exception>().ToList();
@@ -113,7 +120,8 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
         }
     }
 
-    private async ValueTask<List<(CachedRegion Region, List<ShareItem> Items)>> PlanAsync(Call call, IReadOnlyList<ShareItem> items, int maxItems)
+    private async ValueTask<List<(CachedRegion Region, List<ShareItem> Items)>> PlanAsync(
+        Call call, IReadOnlyList<ShareItem> items, int maxItems)
     {
         var shares = new List<(CachedRegion Region, List<ShareItem> Items)>();
         CachedRegion? region = null;

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Routing;
 
 /// <summary>
-/// The position of a scan over several regions. The scan moves forward from the start of its range, or in reverse from the end. Both are request
-/// keys.
+/// The position of a scan over several regions. The scan moves forward from the start of its range, or in reverse from the end. Both are
+/// request keys.
 /// </summary>
 internal sealed class ScanCursor
 {
@@ -30,8 +30,8 @@ internal sealed class ScanCursor
         _reverse ? router.LocateBelowAsync(call, _end) : router.LocateAsync(call, _start);
 
     /// <summary>
-    /// Limits a request to the remaining range within one region. In a reverse scan, start_key is the exclusive upper bound and end_key the inclusive
-    /// lower one.
+    /// Limits a request to the remaining range within one region. In a reverse scan, start_key is the exclusive upper bound and end_key the
+    /// inclusive lower one.
     /// </summary>
     public TRequest NextPage<TRequest>(CachedRegion region, TRequest request) where TRequest : IScanRequest
     {

@@ -20,12 +20,14 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
     public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) =>
         _addresses.TryGetValue(storeId, out var known) ? new(known) : new(LoadInTurnAsync(call, storeId));
 
-    /// <summary>Forgets a store's address, because another store answers there. The client asks PD before it sends anything to the store again.</summary>
+    /// <summary>
+    /// Forgets a store's address, because another store answers there. The client asks PD before it sends anything to the store again.
+    /// </summary>
     public void Drop(ulong storeId) => _addresses.TryRemove(storeId, out _);
 
     /// <summary>
-    /// Updates the addresses in the background after a store could not be reached. Callers do not wait for it: the store is more likely down than
-    /// moved, and PD may be unavailable, too.
+    /// Updates the addresses in the background after a store could not be reached. Callers do not wait for it: the store is more likely
+    /// down than moved, and PD may be unavailable, too.
     /// </summary>
     public void RefreshInBackground()
     {

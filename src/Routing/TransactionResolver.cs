@@ -12,7 +12,9 @@ internal interface ILockRequests
 
     /// <summary>Sends requests about keys, grouped by region, and repeats each request until it succeeds.</summary>
     /// <param name="build">Creates a request for some of the keys.</param>
-    /// <param name="take">Processes a response and the number of keys that it is about. May be called by several threads at the same time.</param>
+    /// <param name="take">
+    /// Processes a response and the number of keys that it is about. May be called by several threads at the same time.
+    /// </param>
     /// <exception cref="Exception">A response has a <see cref="KeyError"/>.</exception>
     Task SendAllAsync(
         IEnumerable<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build, Action<IRegionResponse, int>? take = null);
@@ -21,24 +23,25 @@ internal interface ILockRequests
 }
 
 /// <summary>
-/// Finds out what became of the transactions that have left locks, and removes these locks. Each lock names the primary key of its transaction, and
-/// the lock or record of that key decides about all its locks. If the primary lock has expired, the transaction is rolled back. Thread-safe.
+/// Finds out what became of the transactions that have left locks, and removes these locks. Each lock names the primary key of its
+/// transaction, and the lock or record of that key decides about all its locks. If the primary lock has expired, the transaction is rolled
+/// back. Thread-safe.
 /// </summary>
 /// <param name="resolveLater">
-/// Called with all locks of an async commit when its secondary locks have decided it. Null: only the pessimistic locks that were found are removed, and
-/// no other ones of their transactions. A transaction that is alive may have left them behind.
+/// Called with all locks of an async commit when its secondary locks have decided it. Null: only the pessimistic locks that were found are
+/// removed, and no other ones of their transactions. A transaction that is alive may have left them behind.
 /// </param>
 internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnStatus>? resolveLater = null)
 {
     /// <summary>
-    /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all of its locks are resolved, and not
-    /// only those that were found.
+    /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all of its locks are resolved,
+    /// and not only those that were found.
     /// </summary>
     private const ulong LargeTransaction = 16;
 
     /// <summary>
-    /// The number of transactions that are checked at the same time. Each check costs a write to the log, and stores combine the writes of many
-    /// checks.
+    /// The number of transactions that are checked at the same time. Each check costs a write to the log, and stores combine the writes of
+    /// many checks.
     /// </summary>
     private const int TransactionsAtATime = 32;
 
@@ -82,7 +85,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         return await CheckAsync(requests, met, callerStartTs, now, rollBackIfMissing: false).ConfigureAwait(false);
     }
 
-    /// <param name="rollBackIfMissing">True: a transaction without primary lock or record is rolled back, even if the lock has not expired.</param>
+    /// <param name="rollBackIfMissing">
+    /// True: a transaction without primary lock or record is rolled back, even if the lock has not expired.
+    /// </param>
     public async Task<TxnStatus> CheckAsync(ILockRequests requests, LockInfo met, ulong callerStartTs, ulong now, bool rollBackIfMissing)
     {
         var isPessimistic = met.LockType == Op.PessimisticLock;
@@ -153,8 +158,8 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         if (response.LockTtl > 0)
             return new TxnStatus(response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open);
         var status = response.CommitVersion > 0 ? TxnStatus.Committed(response.CommitVersion) : TxnStatus.RolledBack;
-        // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no record and says nothing about the
-        // others. The same is true if a caller has named the primary key, and not a lock: it may be the wrong key.
+        // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no record and says nothing
+        // about the others. The same is true if a caller has named the primary key, and not a lock: it may be the wrong key.
         if (status.State == TxnState.Committed || (!met.Key.IsEmpty && response.Action is not
             (Protocol.Kvrpcpb.Action.TtlexpirePessimisticRollback or Protocol.Kvrpcpb.Action.LockNotExistDoNothing)))
             _decided.Add(met.LockVersion, status);
@@ -186,7 +191,10 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             : isRolledBack ? TxnStatus.RolledBack : TxnStatus.Committed(minCommitTs);
         _decided.Add(primary.LockVersion, status);
         resolveLater?.Invoke(
-            [.. primary.Secondaries.Append(primary.Key).Select(key => new LockInfo { Key = key, LockVersion = primary.LockVersion, TxnSize = 1 })],
+            [
+                .. primary.Secondaries.Append(primary.Key)
+                    .Select(key => new LockInfo { Key = key, LockVersion = primary.LockVersion, TxnSize = 1 }),
+            ],
             status);
         return status;
     }

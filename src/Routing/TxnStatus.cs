@@ -5,7 +5,9 @@ internal enum TxnState
     /// <summary>The transaction is not decided.</summary>
     Open,
 
-    /// <summary>The transaction is not decided. If it commits, its commit timestamp will be greater than the timestamp of the read that asked.</summary>
+    /// <summary>
+    /// The transaction is not decided. If it commits, its commit timestamp will be greater than the timestamp of the read that asked.
+    /// </summary>
     CommitsAfterRead,
 
     Committed,
@@ -18,7 +20,9 @@ internal enum TxnState
 /// transaction.
 /// </summary>
 /// <param name="CommitTs">The commit timestamp; 0 unless the transaction is committed.</param>
-/// <param name="IsForStaleLock">True if the state applies only to the lock that was found, because the transaction has another primary key by now.</param>
+/// <param name="IsForStaleLock">
+/// True if the state applies only to the lock that was found, because the transaction has another primary key by now.
+/// </param>
 internal readonly record struct TxnStatus(TxnState State, ulong CommitTs = 0, bool IsForStaleLock = false)
 {
     public static readonly TxnStatus RolledBack = new(TxnState.RolledBack);
@@ -28,7 +32,9 @@ internal readonly record struct TxnStatus(TxnState State, ulong CommitTs = 0, bo
     public bool IsDecided => State is TxnState.Committed or TxnState.RolledBack;
 }
 
-/// <summary>Caches the outcomes of the transactions that were decided last, by start timestamp. An outcome never changes. Thread-safe.</summary>
+/// <summary>
+/// Caches the outcomes of the transactions that were decided last, by start timestamp. An outcome never changes. Thread-safe.
+/// </summary>
 internal sealed class DecidedTransactions
 {
     private const int Capacity = 2048;

@@ -31,7 +31,8 @@ public sealed class IdentityMismatchException(string directory, string what, str
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
 public sealed class CorruptionException : StorageException
 {
-    internal const string Remedy = "This store must not be started again. Replace it by a new store, which copies the data from the other stores.";
+    internal const string Remedy =
+        "This store must not be started again. Replace it by a new store, which copies the data from the other stores.";
 
     public CorruptionException(string file, string what, Exception cause) : base($"corruption in {file}: {what}", cause)
     {

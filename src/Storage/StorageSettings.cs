@@ -1,6 +1,8 @@
 namespace TiKvActors.Storage;
 
-/// <summary>The settings under <c>tikv.storage</c>. The reference.conf of Persistence.RocksDb explains their effects, with the same defaults.</summary>
+/// <summary>
+/// The settings under <c>tikv.storage</c>. The reference.conf of Persistence.RocksDb explains their effects, with the same defaults.
+/// </summary>
 public sealed record StorageSettings
 {
     public static StorageSettings Default { get; } = new();

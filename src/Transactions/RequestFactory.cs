@@ -15,14 +15,14 @@ using DeleteRangeRequest = TiKvActors.Protocol.Kvrpcpb.DeleteRangeRequest;
 namespace TiKvActors.Transactions;
 
 /// <summary>
-/// Converts the messages of clients into requests that a region can execute. It checks them first, and then converts keys and values into the form
-/// that the engine stores.
+/// Converts the messages of clients into requests that a region can execute. It checks them first, and then converts keys and values into
+/// the form that the engine stores.
 /// </summary>
 internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
 {
     /// <summary>
-    /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because the known time is outdated
-    /// while PD is unavailable, and PD's clock may be set forward.
+    /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because the known time is
+    /// outdated while PD is unavailable, and PD's clock may be set forward.
     /// </summary>
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
@@ -62,7 +62,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
                 : $"checksum algorithm {m.Algorithm} is unknown: only Crc64_Xor is supported",
             (m, at) => new RawChecksum(m, at.Deadline, at.Scope)),
         Raw<RawPutRequest>(
-            (m, mode) => RawKeys.CheckEntry(m.Key, m.Value.Length, mode) ?? RawKeys.CheckTtl(m.Ttl, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+            (m, mode) =>
+                RawKeys.CheckEntry(m.Key, m.Value.Length, mode) ?? RawKeys.CheckTtl(m.Ttl, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
             (m, at) => Write(m, new RawPutResponse(), at, [RawWrite.Put(at.Scope.Mode, m.Cf, m.Key, m.Value, m.Ttl, at.Now)])),
         Raw<RawDeleteRequest>((m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
             (m, at) => Write(m, new RawDeleteResponse(), at, [RawWrite.Delete(at.Scope.Mode, m.Cf, m.Key)])),
@@ -72,7 +73,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         Raw<RawDeleteRangeRequest>((m, mode) => RawKeys.CheckRange(m.StartKey, m.EndKey, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
             (m, at) => Write(m, new RawDeleteRangeResponse(), at, [RawWrite.DeleteRange(at.Scope.Mode, m.Cf, m.StartKey, m.EndKey)])),
         Raw<RawCASRequest>(
-            (m, mode) => RawKeys.CheckEntry(m.Key, m.Value.Length, mode) ?? RawKeys.CheckTtl(m.Ttl, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+            (m, mode) =>
+                RawKeys.CheckEntry(m.Key, m.Value.Length, mode) ?? RawKeys.CheckTtl(m.Ttl, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
             (m, at) => new RawCompareAndSwap(m, at.Deadline, at.Scope)),
         Txn<GetRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new KvGet(m, at.Deadline, at.Scope)),
         Txn<BatchGetRequest>((m, keys) => First(m.Keys, keys.CheckKey), (m, at) => new KvBatchGet(m, at.Deadline, at.Scope)),
@@ -85,8 +87,9 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         Txn<MvccGetByStartTsRequest>((_, _) => null, (m, at) => new MvccGetByStartTs(m, at.Deadline, at.Scope)),
         Txn<DeleteRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
             (m, at) => Write(m, new DeleteRangeResponse(), at, DeleteTxnRange(m.StartKey, m.EndKey, KeysOf(m, at)))),
-        // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without replicating that.
-        // Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the whole range.
+        // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without
+        // replicating that. Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the
+        // whole range.
         Txn<UnsafeDestroyRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
             (m, at) => Write(m, new UnsafeDestroyRangeResponse(), at, DeleteTxnRange(m.StartKey, m.EndKey, KeysOf(m, at)))),
         .. TxnCommands.Requests.Select(Command),
@@ -137,8 +140,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         : _all[message.GetType()].Keys;
 
     /// <summary>
-    /// Refuses timestamps that are far in the future. Commit timestamps are chosen above all timestamps that were used for reads. After a read in the
-    /// far future, later commits would also be there, and no other transaction would see them.
+    /// Refuses timestamps that are far in the future. Commit timestamps are chosen above all timestamps that were used for reads. After a
+    /// read in the far future, later commits would also be there, and no other transaction would see them.
     /// </summary>
     private string? CheckTimestamp(IRegionRequest message, RegionRequest request)
     {
@@ -163,8 +166,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
 
     /// <summary>
-    /// Deletes all versions and locks in a range, without regard to transactions. If the range also contains data of another API version, that data
-    /// is kept.
+    /// Deletes all versions and locks in a range, without regard to transactions. If the range also contains data of another API version,
+    /// that data is kept.
     /// </summary>
     private static Request[] DeleteTxnRange(ByteString start, ByteString end, TxnKeys keys)
     {
@@ -250,8 +253,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     }
 
     /// <summary>
-    /// Returns the split keys as region keys, in ascending order and without duplicates. Transactional keys are encoded in every API mode; for raw
-    /// keys, it depends on the mode.
+    /// Returns the split keys as region keys, in ascending order and without duplicates. Transactional keys are encoded in every API mode;
+    /// for raw keys, it depends on the mode.
     /// </summary>
     private static List<ByteString> SplitKeys(SplitRegionRequest request, APIVersion mode) =>
         [.. SplitKeysOf(request)

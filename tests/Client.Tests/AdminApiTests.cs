@@ -33,7 +33,8 @@ public class AdminApiTests
         _cluster.Split(RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("x\0\0\0")));
         var admin = await ConnectAsync();
         Assert.Equal(
-            [("", "t_1"), ("t_1", "x\0\0\0"), ("x\0\0\0", "")], (await admin.ListRegionsAsync()).Select(r => (r.StartKey.S()!, r.EndKey.S()!)));
+            [("", "t_1"), ("t_1", "x\0\0\0"), ("x\0\0\0", "")],
+            (await admin.ListRegionsAsync()).Select(r => (r.StartKey.S()!, r.EndKey.S()!)));
     }
 
     [Fact]
@@ -113,7 +114,9 @@ public class AdminApiTests
         await Assert.ThrowsAsync<RegionUnavailableException>(() => admin.FindMvccAsync(1).ToListAsync().AsTask().WaitAsync(patience));
     }
 
-    /// <summary>In API mode v1, the search starts at the empty key. A retry must not take this key for the end of the last region.</summary>
+    /// <summary>
+    /// In API mode v1, the search starts at the empty key. A retry must not take this key for the end of the last region.
+    /// </summary>
     [Theory]
     [InlineData(APIVersion.V1)]
     [InlineData(APIVersion.V2)]

@@ -54,7 +54,10 @@ internal sealed partial class FakeCluster
                 return new RawGetKeyTTLResponse { NotFound = !_data.ContainsKey(r.Key) };
             case RawBatchGetRequest r:
                 if (r.Keys.Count > MaxPairs)
-                    return new RawBatchGetResponse { RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)) };
+                    return new RawBatchGetResponse
+                    {
+                        RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)),
+                    };
                 return new RawBatchGetResponse
                 {
                     Pairs = { r.Keys.Where(_data.ContainsKey).Select(k => new KvPair { Key = k, Value = _data[k] }) }
@@ -96,7 +99,10 @@ internal sealed partial class FakeCluster
         var all = pairs.Take((int)request.Limit).ToList();
         return all.Count > MaxPairs
             ? new RawScanResponse { RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)) }
-            : new RawScanResponse { Kvs = { all.Select(p => new KvPair { Key = p.Key, Value = request.KeyOnly ? ByteString.Empty : p.Value }) } };
+            : new RawScanResponse
+            {
+                Kvs = { all.Select(p => new KvPair { Key = p.Key, Value = request.KeyOnly ? ByteString.Empty : p.Value }) },
+            };
     }
 
     /// <summary>Returns the pairs in a range. The range must lie within the region.</summary>

@@ -188,7 +188,9 @@ internal sealed partial class FakeCluster
             return null;
         if (mutation.Assertion == Assertion.NotExist && r.AssertionLevel != AssertionLevel.Off)
             return new KeyError { AssertionFailed = new AssertionFailed { Key = mutation.Key } };
-        return mutation.Op is Op.Insert or Op.CheckNotExists ? new KeyError { AlreadyExist = new AlreadyExist { Key = mutation.Key } } : null;
+        return mutation.Op is Op.Insert or Op.CheckNotExists
+            ? new KeyError { AlreadyExist = new AlreadyExist { Key = mutation.Key } }
+            : null;
     }
 
     private KeyError? Commit(ByteString key, ulong startTs, ulong commitTs)
@@ -330,7 +332,8 @@ internal sealed partial class FakeCluster
         var response = new CheckSecondaryLocksResponse();
         foreach (var key in r.Keys)
         {
-            if (_locks.TryGetValue(key, out var held) && held.Info.LockVersion == r.StartVersion && held.Info.LockType != Op.PessimisticLock)
+            if (_locks.TryGetValue(key, out var held) && held.Info.LockVersion == r.StartVersion
+                && held.Info.LockType != Op.PessimisticLock)
             {
                 response.Locks.Add(held.Info);
                 continue;

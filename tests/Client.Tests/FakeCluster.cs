@@ -13,8 +13,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Client.Tests;
 
 /// <summary>
-/// A transport that simulates three stores and PD in memory. It checks the context of each request as a store does. With <see cref="OnKv"/> and
-/// <see cref="OnPd"/>, a test can answer, delay or lose requests.
+/// A transport that simulates three stores and PD in memory. It checks the context of each request as a store does. With <see cref="OnKv"/>
+/// and <see cref="OnPd"/>, a test can answer, delay or lose requests.
 /// </summary>
 internal sealed partial class FakeCluster : ITransport
 {
@@ -72,7 +72,9 @@ internal sealed partial class FakeCluster : ITransport
     /// <summary>The maximum number of pairs in a response. Stores refuse larger responses as if they were busy. Null: no limit.</summary>
     public int? MaxPairs { get; set; }
 
-    /// <summary>The clock for timestamps and clients. Null: clients use the system clock, and timestamps count up from a fixed time.</summary>
+    /// <summary>
+    /// The clock for timestamps and clients. Null: clients use the system clock, and timestamps count up from a fixed time.
+    /// </summary>
     public TimeProvider? Time { get; set; }
 
     /// <summary>The highest timestamp at which replicas answer stale gets.</summary>
@@ -204,7 +206,13 @@ internal sealed partial class FakeCluster : ITransport
         switch (request)
         {
             case GetClusterIdentityRequest:
-                return new GetClusterIdentityResponse { Header = header, ApiVersion = ApiVersion, Bootstrapped = true, LeaderUrl = LeaderUrl };
+                return new GetClusterIdentityResponse
+                {
+                    Header = header,
+                    ApiVersion = ApiVersion,
+                    Bootstrapped = true,
+                    LeaderUrl = LeaderUrl,
+                };
             case GetAllStoresRequest:
                 return new GetAllStoresResponse
                 {

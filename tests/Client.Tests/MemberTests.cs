@@ -29,7 +29,9 @@ public class MemberTests
         Assert.Equal(["n1:1", "n2:2", "n3:3"], _asked);
     }
 
-    /// <summary>The refusal also shows that the earlier attempt had no effect: a change that was already made is accepted when it is repeated.</summary>
+    /// <summary>
+    /// The refusal also shows that the earlier attempt had no effect: a change that was already made is accepted when it is repeated.
+    /// </summary>
     [Fact]
     public async Task Member_change_that_is_refused_after_a_lost_response_has_failed()
     {
@@ -48,7 +50,8 @@ public class MemberTests
         var unknown = new MetaMembersResponse { Verdict = Verdict.Unknown, Why = "no majority answers" };
         _cluster.OnMembers = (_, _, _) => Task.FromResult(unknown);
         await using var client = Connect(TimeSpan.FromMilliseconds(300));
-        Assert.Contains("no majority answers", (await Assert.ThrowsAsync<UndeterminedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message);
+        Assert.Contains(
+            "no majority answers", (await Assert.ThrowsAsync<UndeterminedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message);
         await Assert.ThrowsAsync<DeadlineExceededException>(() => client.Admin.ListMembersAsync());
     }
 
@@ -71,7 +74,8 @@ public class MemberTests
             throw new NodeUnreachableException(address, "refused");
         };
         await using var client = Connect();
-        Assert.Contains("refused", (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message);
+        Assert.Contains(
+            "refused", (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message);
     }
 
     [Fact]
@@ -84,6 +88,7 @@ public class MemberTests
 
     private TikvClient Connect(TimeSpan? callTimeout = null) => new(
         new ClusterConnection(
-            Endpoint.ParseList("n1:1,n2:2,n3:3"), _ => _cluster, new TikvClientOptions { CallTimeout = callTimeout ?? TimeSpan.FromSeconds(20) }),
+            Endpoint.ParseList("n1:1,n2:2,n3:3"), _ => _cluster,
+            new TikvClientOptions { CallTimeout = callTimeout ?? TimeSpan.FromSeconds(20) }),
         isConnected: false);
 }

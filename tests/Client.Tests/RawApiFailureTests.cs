@@ -8,7 +8,12 @@ namespace TiKvActors.Client.Tests;
 /// <summary>Tests how calls handle errors, lost responses, time-outs and cancellation.</summary>
 public class RawApiFailureTests
 {
-    private static readonly Func<TikvClientOptions, TikvClientOptions> Impatient = o => o with { AttemptTimeout = TimeSpan.FromMilliseconds(40), SlowAttemptTimeout = TimeSpan.FromMilliseconds(40), PdAttemptTimeout = TimeSpan.FromMilliseconds(40) };
+    private static readonly Func<TikvClientOptions, TikvClientOptions> Impatient = o => o with
+    {
+        AttemptTimeout = TimeSpan.FromMilliseconds(40),
+        SlowAttemptTimeout = TimeSpan.FromMilliseconds(40),
+        PdAttemptTimeout = TimeSpan.FromMilliseconds(40),
+    };
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
     private static readonly ReadOnlyMemory<byte> K = "k".B();
@@ -95,7 +100,8 @@ public class RawApiFailureTests
         _cluster.OnKv = (address, request, _, _) => Task.FromResult(
             address == "n1:1" ? FakeCluster.Failed(request, RegionErrors.RegionNotFound(request.Context.RegionId)) : null);
         if (scans)
-            Assert.Equal("1", Assert.Single(await client.ScanAsync(default, default, new ScanOptions { Reverse = true }).Select(p => p.Value.S()).ToListAsync()));
+            Assert.Equal("1", Assert.Single(
+                await client.ScanAsync(default, default, new ScanOptions { Reverse = true }).Select(p => p.Value.S()).ToListAsync()));
         else
             await client.PutAsync(K, "2".B());
         Assert.Equal("n3:3", _cluster.KvRequests.Last().Address);
@@ -515,7 +521,8 @@ public class RawApiFailureTests
     [Fact]
     public async Task Request_carries_the_timeout_of_its_attempt()
     {
-        static TikvClientOptions Timeouts(TikvClientOptions o) => o with { AttemptTimeout = TimeSpan.FromSeconds(3), SlowAttemptTimeout = TimeSpan.FromSeconds(7) };
+        static TikvClientOptions Timeouts(TikvClientOptions o) =>
+            o with { AttemptTimeout = TimeSpan.FromSeconds(3), SlowAttemptTimeout = TimeSpan.FromSeconds(7) };
         await using var tikv = await _cluster.ConnectAsync(Timeouts, callTimeout: TimeSpan.FromSeconds(60));
         var client = tikv.Raw;
         await client.PutAsync(K, K);

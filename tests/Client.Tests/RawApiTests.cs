@@ -76,7 +76,8 @@ public class RawApiTests
         await client.BatchPutAsync(pairs[1..], TimeSpan.FromSeconds(9));
         await client.BatchPutAsync(pairs[1..]);
         Assert.Equal(
-            [[2, 0], [2, 9], [9], []], cluster.KvRequests.Select(r => Assert.IsType<RawBatchPutRequest>(r.Request).Ttls.ToArray()).ToArray<ulong[]>());
+            [[2, 0], [2, 9], [9], []],
+            cluster.KvRequests.Select(r => Assert.IsType<RawBatchPutRequest>(r.Request).Ttls.ToArray()).ToArray<ulong[]>());
         await Assert.ThrowsAsync<InvalidRequestException>(() => client.BatchPutAsync([new("a".B(), "1".B(), TimeSpan.Zero)]));
     }
 

@@ -22,7 +22,8 @@ public class TikvClientOptionsTests
     [Fact]
     public void Every_number_and_time_must_be_positive()
     {
-        foreach (var property in typeof(TikvClientOptions).GetProperties().Where(p => p.PropertyType.IsValueType && p.PropertyType != typeof(Protocol.Keys.KeyspaceId)))
+        foreach (var property in typeof(TikvClientOptions).GetProperties()
+            .Where(p => p.PropertyType.IsValueType && p.PropertyType != typeof(Protocol.Keys.KeyspaceId)))
         {
             if (Nullable.GetUnderlyingType(property.PropertyType) is not null)
                 continue;

@@ -105,7 +105,8 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
     private static async Task RefusedAsync<T>(StatusCode status, AsyncUnaryCall<T> call) =>
         Assert.Equal(status, (await Assert.ThrowsAsync<RpcException>(() => call.ResponseAsync)).StatusCode);
 
-    private static GrpcChannel Connect(IHost application) => GrpcChannel.ForAddress($"http://{ServiceOf(application).Host.Clients!.PdAddress}");
+    private static GrpcChannel Connect(IHost application) =>
+        GrpcChannel.ForAddress($"http://{ServiceOf(application).Host.Clients!.PdAddress}");
 
     private static TikvService ServiceOf(IHost application) => application.Services.GetRequiredService<TikvService>();
 

@@ -39,7 +39,8 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
                 tikv.grpc {
                   port = {{_offset + 20160 + n}}, pd-port = {{_offset + 2379 + n}}, status-port = {{_offset + 20180 + n}}
                   advertised-host = localhost
-                  advertised-port = {{mapped[n].Store}}, advertised-pd-port = {{mapped[n].Pd}}, advertised-status-port = {{mapped[n].Status}}
+                  advertised-port = {{mapped[n].Store}}, advertised-pd-port = {{mapped[n].Pd}}
+                  advertised-status-port = {{mapped[n].Status}}
                 }
                 """);
         }

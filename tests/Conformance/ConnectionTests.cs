@@ -7,7 +7,8 @@ using Google.Protobuf;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests connections that begin with unusual or invalid bytes, end without notice, or don't read responses, and both versions of HTTP on one port.
+/// Tests connections that begin with unusual or invalid bytes, end without notice, or don't read responses, and both versions of HTTP on
+/// one port.
 /// </summary>
 public sealed class ConnectionTests : IAsyncLifetime
 {

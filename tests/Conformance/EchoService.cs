@@ -6,8 +6,8 @@ using TiKvActors.Grpc.Services;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Echoes messages, counts its calls, and delays or fails a call as its messages ask. Returns the metadata of the call both before and after the
-/// messages.
+/// Echoes messages, counts its calls, and delays or fails a call as its messages ask. Returns the metadata of the call both before and
+/// after the messages.
 /// </summary>
 internal sealed class EchoService : Echo.EchoBase
 {
@@ -87,7 +87,9 @@ internal sealed class EchoService : Echo.EchoBase
             {
                 before.Add(entry);
                 context.ResponseTrailers.Add(
-                    entry.IsBinary ? new Metadata.Entry("after-" + entry.Key, entry.ValueBytes) : new Metadata.Entry("after-" + entry.Key, entry.Value));
+                    entry.IsBinary
+                        ? new Metadata.Entry("after-" + entry.Key, entry.ValueBytes)
+                        : new Metadata.Entry("after-" + entry.Key, entry.Value));
             }
 
             if (before.Count > 0)

@@ -16,7 +16,13 @@ public sealed class GrpcNodeSettingsTests
     [InlineData("tikv.grpc { pd-port = 1000, advertised-pd-port = 2000, advertised-status-port = 3000 }", "node:2001 node:20161 node:3001")]
     public void Advertised_addresses_default_to_those_that_the_ports_listen_on(string settings, string told)
     {
-        var node = new TikvNodeOptions { Host = "node", ClientPortOffset = 1, DataDirectory = "data", Config = ConfigurationFactory.ParseString(settings) };
+        var node = new TikvNodeOptions
+        {
+            Host = "node",
+            ClientPortOffset = 1,
+            DataDirectory = "data",
+            Config = ConfigurationFactory.ParseString(settings),
+        };
         var advertised = GrpcNodeSettings.From(node.ToConfig()).Advertised;
         Assert.Equal(told, $"{advertised.Pd} {advertised.Store} {advertised.Status}");
     }

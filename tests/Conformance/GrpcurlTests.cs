@@ -4,8 +4,8 @@ using TiKvActors.Host.Tests;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests the services with <c>grpcurl</c>, as an administrator uses it: without <c>.proto</c> files, so that it learns the services by reflection,
-/// and with requests in JSON.
+/// Tests the services with <c>grpcurl</c>, as an administrator uses it: without <c>.proto</c> files, so that it learns the services by
+/// reflection, and with requests in JSON.
 /// </summary>
 public sealed class GrpcurlTests
 {
@@ -17,7 +17,8 @@ public sealed class GrpcurlTests
         var (pds, stores, _) = ClusterPorts.At(offset);
 
         var services = (await RunAsync(pds[0], "list")).Split('\n');
-        Assert.Superset(new HashSet<string> { "pdpb.PD", "etcdserverpb.KV", "tikvactors.Administration", "grpc.health.v1.Health" }, services.ToHashSet());
+        Assert.Superset(new HashSet<string> { "pdpb.PD", "etcdserverpb.KV", "tikvactors.Administration", "grpc.health.v1.Health" },
+            services.ToHashSet());
         Assert.Contains("SERVING", await RunAsync(stores[0], "grpc.health.v1.Health/Check"), StringComparison.Ordinal);
 
         using var members = JsonDocument.Parse(await RunAsync(pds[1], "pdpb.PD/GetMembers"));
@@ -29,7 +30,8 @@ public sealed class GrpcurlTests
         using var store = JsonDocument.Parse(
             await RunAsync(pds[0], "pdpb.PD/GetStore", new { header, store_id = leader.GetProperty("store_id").GetString() }));
         var address = store.RootElement.GetProperty("store").GetProperty("address").GetString()!;
-        var context = new { region_id = region.GetProperty("id").GetString(), region_epoch = region.GetProperty("region_epoch"), peer = leader };
+        var context =
+            new { region_id = region.GetProperty("id").GetString(), region_epoch = region.GetProperty("region_epoch"), peer = leader };
         Assert.Equal("{}", await RunAsync(address, "tikvpb.Tikv/RawPut", new { context, key = "a2V5", value = "dmFsdWU=" }));
         using var got = JsonDocument.Parse(await RunAsync(address, "tikvpb.Tikv/RawGet", new { context, key = "a2V5" }));
         Assert.Equal("dmFsdWU=", got.RootElement.GetProperty("value").GetString());
@@ -39,7 +41,8 @@ public sealed class GrpcurlTests
     private static async Task<string> RunAsync(string address, string what, object? request = null)
     {
         string[] data = request is null ? [] : ["-d", JsonSerializer.Serialize(request)];
-        var (exitCode, output, errors) = await ProgramRun.RunAsync(".", GrpcurlFactAttribute.Program, ["-plaintext", .. data, address, what]);
+        var (exitCode, output, errors) = await ProgramRun.RunAsync(
+            ".", GrpcurlFactAttribute.Program, ["-plaintext", .. data, address, what]);
         Assert.True(exitCode == 0, $"grpcurl {what}: exit status {exitCode}: {errors}");
         return output.TrimEnd();
     }

@@ -3,7 +3,9 @@ using Google.Protobuf;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Sends invalid requests. Each must get a status and use no more memory than its bytes, and the next request must be served.</summary>
+/// <summary>
+/// Sends invalid requests. Each must get a status and use no more memory than its bytes, and the next request must be served.
+/// </summary>
 public sealed class HostileRequestTests : IAsyncLifetime
 {
     private const int MaxReceiveBytes = 1 << 20;
@@ -33,7 +35,8 @@ public sealed class HostileRequestTests : IAsyncLifetime
         var before = GC.GetTotalAllocatedBytes(precise: true);
         using var content = new OpenContent(Http2Client.Frame(0, (uint)Array.MaxLength, new byte[1000]));
         using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(300));
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.SendAsync(Http2Client.Request("Unary", content), patience.Token));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(
+            () => client.SendAsync(Http2Client.Request("Unary", content), patience.Token));
         Assert.InRange(GC.GetTotalAllocatedBytes(precise: true) - before, 0, 64 << 20);
         using var refused = new OpenContent(Http2Client.Frame(0, int.MaxValue, []));
         Assert.Equal(8, (await client.CallAsync("Unary", refused)).Status);

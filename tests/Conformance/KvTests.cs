@@ -3,7 +3,8 @@ using TiKvActors.Host.Tests;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests a client of raw keys while regions split, leaders move and stores die. node/kv.js contains the cases, and starts its own playground.
+/// Tests a client of raw keys while regions split, leaders move and stores die. node/kv.js contains the cases,
+/// and starts its own playground.
 /// </summary>
 public sealed class KvTests
 {

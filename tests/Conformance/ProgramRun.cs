@@ -44,7 +44,8 @@ internal sealed partial class ProgramRun
         Assert.True(failure is null, failure);
     }
 
-    public static async Task<(int ExitCode, string Output, string Errors)> RunAsync(string directory, string program, params string[] arguments)
+    public static async Task<(int ExitCode, string Output, string Errors)> RunAsync(
+        string directory, string program, params string[] arguments)
     {
         using var process = Process.Start(new ProcessStartInfo(program, arguments)
         {

@@ -4,7 +4,8 @@ namespace TiKvActors.Conformance;
 internal static class PythonPackages
 {
     /// <summary>
-    /// The distribution's interpreter. The first interpreter on the PATH may be another one, which doesn't have the distribution's packages.
+    /// The distribution's interpreter. The first interpreter on the PATH may be another one, which doesn't have the
+    /// distribution's packages.
     /// </summary>
     public const string Interpreter = "/usr/bin/python3";
 

@@ -5,7 +5,9 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Tests how long a store that has transferred its leaderships keeps running, to redirect clients that don't know the new leaders yet.</summary>
+/// <summary>
+/// Tests how long a store that has transferred its leaderships keeps running, to redirect clients that don't know the new leaders yet.
+/// </summary>
 public sealed class RedirectionsTests
 {
     private static readonly RawGetResponse _elsewhere = new() { RegionError = RegionErrors.NotLeader(1, new() { Id = 2, StoreId = 2 }) };

@@ -56,12 +56,14 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         public async Task InitializeAsync()
         {
             // The node's only contact is an address where no node listens.
-            _host = await TikvHost.StartAsync(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = ["1@127.0.0.1:1"] }.ToConfig());
+            _host = await TikvHost.StartAsync(
+                new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = ["1@127.0.0.1:1"] }.ToConfig());
             var actors = new NodeActors(() => _host.System);
             _server = await GrpcServer.StartAsync(
                 new GrpcSettings("127.0.0.1", 0),
                 [
-                    new GrpcService(Tikv.Descriptor, binder => Tikv.BindService(binder, new KvService(actors, 0, new Redirections(TimeProvider.System)))),
+                    new GrpcService(Tikv.Descriptor, binder =>
+                        Tikv.BindService(binder, new KvService(actors, 0, new Redirections(TimeProvider.System)))),
                     new GrpcService(PD.Descriptor, binder => PD.BindService(binder, new PdService(actors, new PdMembers(actors)))),
                 ],
                 _ => Task.FromResult(true), pages: null, (_, _) => { }, "test.host", "test.port");

@@ -27,7 +27,8 @@ internal sealed class TestServer : IAsyncDisposable
     public static async Task<TestServer> StartAsync(Func<GrpcSettings, GrpcSettings>? change = null)
     {
         var (echo, reports) = (new EchoService(), new ConcurrentQueue<string>());
-        // The server sends no pings. A client with one thread can't answer them while it prepares thousands of calls, and would lose its connection.
+        // The server sends no pings. A client with one thread can't answer them while it prepares thousands of calls,
+        // and would lose its connection.
         var settings = new GrpcSettings("127.0.0.1", 0) { KeepAliveTime = Timeout.InfiniteTimeSpan };
         var server = await GrpcServer.StartAsync(
             change?.Invoke(settings) ?? settings,

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests clients of transactions on a playground of API mode v2 (the cases are in node/txn.js, calls.js and gc.js, and in python/txn.py), and on one of API
-/// mode v1 (node/txnv1.js).
+/// Tests clients of transactions on a playground of API mode v2 (the cases are in node/txn.js, calls.js and gc.js, and in python/txn.py),
+/// and on one of API mode v1 (node/txnv1.js).
 /// </summary>
 public sealed class TxnTests
 {
@@ -62,8 +62,8 @@ public sealed class TxnTests
     }
 
     /// <summary>
-    /// Returns the descriptors of the .proto files, each after the files that it imports, for clients that load descriptors instead of .proto
-    /// files.
+    /// Returns the descriptors of the .proto files, each after the files that it imports, for clients that load descriptors instead of
+    /// .proto files.
     /// </summary>
     private static List<string> Files()
     {

@@ -8,7 +8,9 @@ using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Tests the calls that a node makes to warm up. If they failed or were missing, only a longer wait of the first clients would show it.</summary>
+/// <summary>
+/// Tests the calls that a node makes to warm up. If they failed or were missing, only a longer wait of the first clients would show it.
+/// </summary>
 public sealed class WarmUpTests
 {
     [Fact]
@@ -51,7 +53,8 @@ public sealed class WarmUpTests
         }
 
         public override Task<GetRegionResponse> GetRegion(GetRegionRequest request, ServerCallContext context) => Seen(
-            "GetRegion", new GetRegionResponse { Region = new Protocol.Metapb.Region { Id = 7 }, Leader = new Peer { Id = 8, StoreId = 9 } });
+            "GetRegion",
+            new GetRegionResponse { Region = new Protocol.Metapb.Region { Id = 7 }, Leader = new Peer { Id = 8, StoreId = 9 } });
 
         public override Task<GetStoreResponse> GetStore(GetStoreRequest request, ServerCallContext context) =>
             Seen($"GetStore {request.StoreId}", new GetStoreResponse());

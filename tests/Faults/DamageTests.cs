@@ -7,7 +7,8 @@ using static TiKvActors.Faults.DiskTests;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Tests playgrounds in which one store has damaged or unreadable files. This store must report the damage, and the other stores must keep serving.
+/// Tests playgrounds in which one store has damaged or unreadable files. This store must report the damage,
+/// and the other stores must keep serving.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class DamageTests

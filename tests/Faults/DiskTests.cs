@@ -107,7 +107,8 @@ public sealed class DiskTests
     {
         using var folder = new TemporaryDirectory();
         await using var playground = await StartAsync(root, folder, "tikv.disk { reserve = 48 MiB, check-interval = 100ms }", environment);
-        await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) });
+        await using var tikv = await TikvClient.ConnectAsync(
+            playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) });
         var client = tikv.Raw;
         var value = new byte[64 << 10];
         new Random(1).NextBytes(value);

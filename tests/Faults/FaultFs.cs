@@ -3,9 +3,9 @@ using System.Globalization;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Puts the file-system layer faultfs.c around a directory. Processes that are started with the variables of <see cref="Environment"/> use the
-/// directory through this layer. The layer records what they have synced, and can make their operations fail, wait, or report success without effect.
-/// Needs Linux and gcc.
+/// Puts the file-system layer faultfs.c around a directory. Processes that are started with the variables of <see cref="Environment"/> use
+/// the directory through this layer. The layer records what they have synced, and can make their operations fail, wait, or report success
+/// without effect. Needs Linux and gcc.
 /// </summary>
 internal sealed class FaultFs : IDisposable
 {
@@ -33,14 +33,15 @@ internal sealed class FaultFs : IDisposable
     };
 
     /// <summary>
-    /// The operations that the layer made fail, wait or lie, such as "eio write store-1/raft/000012.log". Contains only the first few hundred of each
-    /// process.
+    /// The operations that the layer made fail, wait or lie, such as "eio write store-1/raft/000012.log". Contains only the first few
+    /// hundred of each process.
     /// </summary>
     public IReadOnlyList<string> Events =>
         File.Exists(Path.Combine(State, "events")) ? File.ReadAllLines(Path.Combine(State, "events")) : [];
 
     /// <summary>
-    /// Replaces all faults by these rules, whose syntax faultfs.c describes. They take effect at once, also for operations that are waiting.
+    /// Replaces all faults by these rules, whose syntax faultfs.c describes. They take effect at once,
+    /// also for operations that are waiting.
     /// </summary>
     public void Set(params string[] rules)
     {
@@ -49,11 +50,15 @@ internal sealed class FaultFs : IDisposable
         File.Move(control + ".new", control, overwrite: true);
     }
 
-    /// <summary>Brings <see cref="Root"/> into a state that a power loss could have left. Every process that used it must have ended.</summary>
+    /// <summary>
+    /// Brings <see cref="Root"/> into a state that a power loss could have left. Every process that used it must have ended.
+    /// </summary>
     /// <param name="keepNames">
     /// Whether files that were created, renamed or deleted without a sync of their directory stay so. Otherwise these changes are undone.
     /// </param>
-    /// <param name="tails">What happens to bytes that were appended but not synced: lost, prefix, torn, garbage, zeros, holes, random.</param>
+    /// <param name="tails">
+    /// What happens to bytes that were appended but not synced: lost, prefix, torn, garbage, zeros, holes, random.
+    /// </param>
     /// <returns>One line for each file that lost data.</returns>
     public string LosePower(bool keepNames, string tails, ulong seed) =>
         Gcc.Run(_programs.Value.Tool, Root, State, keepNames ? "kept" : "lost", tails, seed.ToString(CultureInfo.InvariantCulture));

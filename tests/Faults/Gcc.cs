@@ -10,7 +10,9 @@ internal static class Gcc
         ? "libraries are preloaded for tests on Linux only"
         : HasGcc() ? null : "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev";
 
-    /// <param name="source">The name of a source file in the directory of the test assembly. The output is written to the same directory.</param>
+    /// <param name="source">
+    /// The name of a source file in the directory of the test assembly. The output is written to the same directory.
+    /// </param>
     /// <returns>The path of the output. It is compiled again only if the source is newer.</returns>
     public static string Compile(string source, string name, params string[] options)
     {

@@ -5,8 +5,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Writers that each use their own keys and know which values these may have: the last acknowledged one, or one from a later attempt whose outcome is
-/// unknown. A call that reports a failure without effect must not have had any effect.
+/// Writers that each use their own keys and know which values these may have: the last acknowledged one, or one from a later attempt whose
+/// outcome is unknown. A call that reports a failure without effect must not have had any effect.
 /// </summary>
 internal sealed class Load(int writers, int seed)
 {
@@ -16,7 +16,9 @@ internal sealed class Load(int writers, int seed)
 
     public long Acknowledged => _writers.Sum(w => Volatile.Read(ref w.Acknowledgements));
 
-    /// <summary>The number of attempts with an unknown outcome for which <see cref="VerifyAsync"/> found that they had taken effect.</summary>
+    /// <summary>
+    /// The number of attempts with an unknown outcome for which <see cref="VerifyAsync"/> found that they had taken effect.
+    /// </summary>
     public int UnknownThatHappened { get; private set; }
 
     public int UnknownThatDidNot { get; private set; }
@@ -25,8 +27,8 @@ internal sealed class Load(int writers, int seed)
     public Task RunAsync(RawApi client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
 
     /// <summary>
-    /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has taken effect, checks that this is
-    /// what the failure said, and continues.
+    /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has taken effect, checks
+    /// that this is what the failure said, and continues.
     /// </summary>
     /// <exception cref="LostWriteException"/>
     public Task GoOnAsync(RawApi client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.GoOnAsync(client, stop)));
@@ -63,9 +65,9 @@ internal sealed class Load(int writers, int seed)
         private int _number;
 
         /// <summary>
-        /// The values of the attempts with an unknown outcome since the last acknowledged write. If a read doesn't find such a value, it can still
-        /// appear later: a log entry that waits for a disk is committed when the disk works again. It can't appear after the next acknowledged write,
-        /// because that write comes later in the log.
+        /// The values of the attempts with an unknown outcome since the last acknowledged write. If a read doesn't find such a value, it
+        /// can still appear later: a log entry that waits for a disk is committed when the disk works again. It can't appear after the next
+        /// acknowledged write, because that write comes later in the log.
         /// </summary>
         private readonly HashSet<string> _mayStillHappen = [];
 

@@ -12,8 +12,8 @@ namespace TiKvActors.Faults;
 internal static class Replicas
 {
     /// <summary>
-    /// Checks that every region has the same content in all stores of a playground that isn't running. If a follower was stopped before it applied the
-    /// last entries, runs the playground until it has applied them.
+    /// Checks that every region has the same content in all stores of a playground that isn't running. If a follower was stopped before it
+    /// applied the last entries, runs the playground until it has applied them.
     /// </summary>
     /// <exception cref="LostWriteException">Replicas differ.</exception>
     public static async Task CheckAsync(string root, Func<Task<PlaygroundProcess>> start)

@@ -9,8 +9,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Writes a row for each applied index to a data engine, until its process is killed. The write buffers are so small that RocksDB begins a new
-/// log every few milliseconds. Prints the applied index that it finds at the start, and then each one that it has synced.
+/// Writes a row for each applied index to a data engine, until its process is killed. The write buffers are so small that RocksDB begins a
+/// new log every few milliseconds. Prints the applied index that it finds at the start, and then each one that it has synced.
 /// </summary>
 internal static class RowWriter
 {
@@ -26,7 +26,10 @@ internal static class RowWriter
     /// <exception cref="LostWriteException">A row up to the applied index is missing.</exception>
     public static void Run(string root)
     {
-        var settings = StorageSettings.Default with { Data = StorageSettings.Default.Data with { WriteBufferBytes = 64 << 10, MaxWalBytes = 256 << 10 } };
+        var settings = StorageSettings.Default with
+        {
+            Data = StorageSettings.Default.Data with { WriteBufferBytes = 64 << 10, MaxWalBytes = 256 << 10 },
+        };
         using var engines = StoreEngines.Open(Path.Combine(root, "store"), new StoreEnginesOptions { Settings = settings });
         var data = engines.Data;
         var index = data.ReadApplyState(RegionId)?.AppliedIndex ?? 0;

@@ -27,17 +27,20 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         }
 
         await Eventually.TrueAsync(
-            () => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)order.Greatest)) > DateTimeOffset.UtcNow.AddHours(1.5),
+            () => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)order.Greatest))
+                > DateTimeOffset.UtcNow.AddHours(1.5),
             "PD believes its clock");
 
-        // PD's clock is corrected, so it is now behind the issued timestamps. New timestamps must still advance, because locks expire by them.
+        // PD's clock is corrected, so it is now behind the issued timestamps. New timestamps must still advance,
+        // because locks expire by them.
         clocks[pd].Set(TimeSpan.Zero);
         var reached = TimestampLayout.Physical((long)order.Greatest);
         await Eventually.TrueAsync(() => TimestampLayout.Physical((long)order.Greatest) > reached + 5_000, "time goes on");
         Assert.Contains("TKA414", cluster[pd].Output, StringComparison.Ordinal);
         await cluster.AreMembersAsync(0, 1, 2);
 
-        // The clock of the next PD is two hours behind the timestamps that were issued. So is the clock of the first PD's node when it is back.
+        // The clock of the next PD is two hours behind the timestamps that were issued. So is the clock of the first PD's node when it
+        // is back.
         await cluster[pd].KillAsync();
         await load.ProgressAsync();
         await cluster.StartAsync(pd);

@@ -143,7 +143,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("""put user:1 {"name":"Ada"}""", "put", "user:1", """{"name":"Ada"}""")]
     [InlineData("put it's ''", "put", "it's", "")]
     [InlineData(" ")]
-    public void Only_quotes_around_a_whole_word_are_removed(string line, params string[] words) => Assert.Equal(words, TxnSession.Split(line));
+    public void Only_quotes_around_a_whole_word_are_removed(string line, params string[] words) =>
+        Assert.Equal(words, TxnSession.Split(line));
 
     [Theory]
     [InlineData("put a \"b c")]
@@ -172,9 +173,11 @@ public class CommandLineTests(SharedPlayground cluster)
             await RunAsync("txn", "put", $"txnscan:{i}", $"v{i}");
         Assert.Equal("txnscan:1\tv1\ntxnscan:2\tv2\n", (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "2")).Output);
         Assert.Equal(
-            "txnscan:4\ntxnscan:3\n", (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--reverse", "--limit", "2", "--keys-only")).Output);
+            "txnscan:4\ntxnscan:3\n",
+            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--reverse", "--limit", "2", "--keys-only")).Output);
         Assert.Equal(
-            """{"key":"txnscan:1"}""" + "\n", (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "1", "--keys-only", "--json")).Output);
+            """{"key":"txnscan:1"}""" + "\n",
+            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "1", "--keys-only", "--json")).Output);
     }
 
     [Theory]
@@ -278,7 +281,8 @@ public class CommandLineTests(SharedPlayground cluster)
         {
             var region = (await tikv.Admin.GetRegionOfKeyAsync(Encoding.UTF8.GetBytes(key)))!;
             Assert.Equal(key, Encoding.UTF8.GetString(region.StartKey));
-            Assert.Contains(await tikv.Admin.ListOperatorsAsync(region.Region.Id, withEnded: true), o => o.Reason == "regions are scattered");
+            Assert.Contains(
+                await tikv.Admin.ListOperatorsAsync(region.Region.Id, withEnded: true), o => o.Reason == "regions are scattered");
         }
 
         Assert.Equal("", await SplitAsync("ahead:1", "ahead:2"));
@@ -327,7 +331,10 @@ public class CommandLineTests(SharedPlayground cluster)
         {
             var (exitCode, output, error) = await RunAsync("ctl", "region", "split", "twice-split", "twice-split", "other-split", "--json");
             Assert.Equal((0, ""), (exitCode, error));
-            return [.. output.TrimEnd('\n').Split('\n').Select(line => JsonDocument.Parse(line).RootElement.GetProperty("start").GetString())];
+            return
+            [
+                .. output.TrimEnd('\n').Split('\n').Select(line => JsonDocument.Parse(line).RootElement.GetProperty("start").GetString()),
+            ];
         }
     }
 
@@ -359,7 +366,8 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal(0, (await RunAsync("ctl", "scheduler", "pause", "balance-leader", "600")).ExitCode);
         Assert.Equal(0, (await RunAsync("ctl", "region", "transfer-leader", id, other)).ExitCode);
         await Eventually.TrueAsync(
-            async () => (await JsonAsync("ctl", "region", "show", id))[0].GetProperty("leaderStore").ToString() == other, "the region has another leader");
+            async () => (await JsonAsync("ctl", "region", "show", id))[0].GetProperty("leaderStore").ToString() == other,
+            "the region has another leader");
         var done = (await JsonAsync("ctl", "operator", "list", "--region", id))[0];
         Assert.Equal("admin", done.GetProperty("kind").GetString());
         using var http = new HttpClient();
@@ -367,7 +375,8 @@ public class CommandLineTests(SharedPlayground cluster)
             async () => (await http.GetStringAsync($"{cluster.Management}/metrics")).Contains("kind=\"admin\",", StringComparison.Ordinal),
             "the metrics count the operator");
         Assert.Contains(
-            "balance-leader", (await JsonAsync("ctl", "region", "why", id))[0].GetProperty("findings").EnumerateArray().Select(f => f.GetProperty("kind").GetString()));
+            "balance-leader", (await JsonAsync("ctl", "region", "why", id))[0].GetProperty("findings").EnumerateArray()
+                .Select(f => f.GetProperty("kind").GetString()));
         Assert.Equal(0, (await RunAsync("ctl", "scheduler", "resume", "balance-leader")).ExitCode);
 
         Assert.Contains("store 999999", (await RunAsync("ctl", "region", "transfer-leader", id, "999999")).Error, StringComparison.Ordinal);
@@ -382,14 +391,16 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal((0, "", ""), await RunAsync("ctl", "placement", "set", "few", "--start", "place:", "--end", "place;", "--count", "1"));
         await Eventually.TrueAsync(async () => await ReplicasAsync() == 1, "the range has a region with one replica");
         Assert.Contains(
-            "By placement rule few: 1 voter", (await RunAsync("ctl", "region", "why", (await RegionAsync())!.Value.GetProperty("id").ToString())).Output);
+            "By placement rule few: 1 voter",
+            (await RunAsync("ctl", "region", "why", (await RegionAsync())!.Value.GetProperty("id").ToString())).Output);
         var rules = await JsonAsync("ctl", "placement", "show");
         Assert.Equal(["default", "few"], rules.Select(r => r.GetProperty("id").GetString()));
         Assert.Equal(("place:", "place;"), (rules[1].GetProperty("start").GetString(), rules[1].GetProperty("end").GetString()));
         Assert.Equal(1, rules[1].GetProperty("count").GetInt32());
         Assert.Contains("few", (await RunAsync("ctl", "placement", "show")).Output);
         using var http = new HttpClient();
-        using var page = JsonDocument.Parse(await http.GetStringAsync(new Uri($"http://{cluster.Endpoint.Split(',')[0]}/pd/api/v1/config/rules")));
+        using var page = JsonDocument.Parse(
+            await http.GetStringAsync(new Uri($"http://{cluster.Endpoint.Split(',')[0]}/pd/api/v1/config/rules")));
         Assert.Equal(["default", "few"], page.RootElement.EnumerateArray().Select(r => r.GetProperty("id").GetString()));
         // The regions of this cluster begin at encoded keys, so 61 can't be the start of a rule.
         using var plain = new StringContent(
@@ -470,7 +481,8 @@ public class CommandLineTests(SharedPlayground cluster)
 
         var impossible = await RunAsync("ctl", "store", "remove", id);
         Assert.Equal(1, impossible.ExitCode);
-        Assert.Contains("3 replicas need as many stores, and only 2 would be left. Add one first", impossible.Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "3 replicas need as many stores, and only 2 would be left. Add one first", impossible.Error, StringComparison.Ordinal);
         Assert.Equal(0, (await RunAsync("ctl", "store", "cancel-remove", id)).ExitCode);
         var shown = (await RunAsync("ctl", "store", "show", id)).Output;
         Assert.Contains("up", shown, StringComparison.Ordinal);
@@ -495,7 +507,8 @@ public class CommandLineTests(SharedPlayground cluster)
         await FailsAsync(3, "no such store: 0", "ctl", "store", "label", "0", "zone=eu-1");
         Assert.Equal(("2", "0.5", "40", """{"rack":"r1","zone":"eu-1"}"""), await ShownAsync());
         Assert.Contains(
-            "weights   2 for leaders, 0.5 for regions\nlimit     40 new replicas a minute\n", (await RunAsync("ctl", "store", "show", id)).Output);
+            "weights   2 for leaders, 0.5 for regions\nlimit     40 new replicas a minute\n",
+            (await RunAsync("ctl", "store", "show", id)).Output);
 
         await SucceedsAsync("ctl", "store", "weight", id, "1", "1");
         await SucceedsAsync("ctl", "store", "limit", id, "");
@@ -534,7 +547,8 @@ public class CommandLineTests(SharedPlayground cluster)
         await FailsAsync(1, "evict-leader was not added", "ctl", "scheduler", "remove", "evict-leader", "--store", store);
         Assert.Equal(before, await NamesAsync());
 
-        async Task<List<string?>> NamesAsync() => [.. (await JsonAsync("ctl", "scheduler", "list")).Select(s => s.GetProperty("name").GetString())];
+        async Task<List<string?>> NamesAsync() =>
+            [.. (await JsonAsync("ctl", "scheduler", "list")).Select(s => s.GetProperty("name").GetString())];
     }
 
     [Fact]
@@ -542,8 +556,10 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         var id = (await JsonAsync("ctl", "region", "split", "operated"))[^1].GetProperty("id").ToString();
         var stores = await StoreIdsAsync();
-        await Eventually.TrueAsync(async () => (await RunAsync("ctl", "region", "scatter", id)).ExitCode == 0, "PD scatters the new region");
-        Assert.Contains(await JsonAsync("ctl", "operator", "list", "--region", id), o => o.GetProperty("reason").GetString() == "regions are scattered");
+        await Eventually.TrueAsync(
+            async () => (await RunAsync("ctl", "region", "scatter", id)).ExitCode == 0, "PD scatters the new region");
+        Assert.Contains(await JsonAsync("ctl", "operator", "list", "--region", id), o =>
+            o.GetProperty("reason").GetString() == "regions are scattered");
         var begun = (await JsonAsync("ctl", "operator", "add", "scatter-region", id)).Single();
         Assert.Equal((id, 3), (begun.GetProperty("region").ToString(), begun.GetProperty("stores").GetArrayLength()));
 
@@ -562,7 +578,8 @@ public class CommandLineTests(SharedPlayground cluster)
 
         await FailsAsync(1, "region 999999 not found", "ctl", "region", "scatter", "999999");
         await FailsAsync(1, "region 999999 not found", "ctl", "operator", "add", "transfer-leader", "999999", stores[0]);
-        await FailsAsync(1, $"already has a peer on store {stores[1]}", "ctl", "operator", "add", "transfer-peer", id, stores[0], stores[1]);
+        await FailsAsync(
+            1, $"already has a peer on store {stores[1]}", "ctl", "operator", "add", "transfer-peer", id, stores[0], stores[1]);
         await FailsAsync(1, "store 999999 is not up", "ctl", "operator", "add", "transfer-peer", id, stores[0], "999999");
         await FailsAsync(1, "region 999999, which doesn't exist", "ctl", "operator", "add", "merge-region", id, "999999");
         await FailsAsync(1, "region 999999 has no running operator", "ctl", "operator", "cancel", "999999");
@@ -618,7 +635,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("get", "--snapshot")]
     public async Task Transactional_benchmarks_end_without_errors(params string[] load)
     {
-        var (exitCode, output, _) = await RunAsync(["bench", .. load, "--clients", "2", "--seconds", "1", "--warmup", "0", "--keys", "1000"]);
+        var (exitCode, output, _) = await RunAsync(
+            ["bench", .. load, "--clients", "2", "--seconds", "1", "--warmup", "0", "--keys", "1000"]);
         Assert.Equal(0, exitCode);
         Assert.Contains("errors       none", output, StringComparison.Ordinal);
     }
@@ -720,7 +738,9 @@ public class CommandLineTests(SharedPlayground cluster)
         foreach (var value in new[] { "first", "second" })
             Assert.Equal(0, (await RunAsync("txn", "put", "versioned", value)).ExitCode);
         var shown = await RunAsync("ctl", "mvcc", "get", "versioned");
-        Assert.Matches(@"(?s)^ *key +record +start +commit +value *\n.*versioned +Put +\d+ +\d+ +second *\n.*versioned +Put +\d+ +\d+ +first *\n$", shown.Output);
+        Assert.Matches(
+            @"(?s)^ *key +record +start +commit +value *\n.*versioned +Put +\d+ +\d+ +second *\n.*versioned +Put +\d+ +\d+ +first *\n$",
+            shown.Output);
 
         var json = JsonDocument.Parse((await RunAsync("ctl", "mvcc", "get", "versioned", "--json")).Output).RootElement;
         var start = json.GetProperty("writes")[0].GetProperty("start").GetUInt64();
@@ -741,7 +761,8 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Keyspaces_are_created_listed_disabled_and_enabled()
     {
         Assert.Equal(
-            (0, """{"id":0,"name":"DEFAULT","keys":["raw","transactional"],"state":"enabled"}""" + "\n", ""), await RunAsync("ctl", "keyspace", "list", "--json"));
+            (0, """{"id":0,"name":"DEFAULT","keys":["raw","transactional"],"state":"enabled"}""" + "\n", ""),
+            await RunAsync("ctl", "keyspace", "list", "--json"));
         var (exitCode, output, error) = await RunAsync("ctl", "keyspace", "create", "shop");
         Assert.Equal((0, ""), (exitCode, error));
         Assert.Matches(@"^ *id +keyspace +keys +state +created *\n *1 +shop +raw, transactional +enabled +20\d\d-\S+ \S+Z", output);
@@ -826,7 +847,8 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Server_does_not_start_with_an_unknown_host_name()
     {
         using var directory = new TemporaryDirectory();
-        var (exitCode, _, error) = await RunAsync("server", "--host", "nowhere.invalid", "--data", directory.File("data"), "--seed", "nowhere.invalid:2551");
+        var (exitCode, _, error) = await RunAsync(
+            "server", "--host", "nowhere.invalid", "--data", directory.File("data"), "--seed", "nowhere.invalid:2551");
         Assert.Equal(1, exitCode);
         Assert.StartsWith("tkv: Failed to bind to [Unspecified/nowhere.invalid:2551]: ", error, StringComparison.Ordinal);
     }
@@ -835,9 +857,11 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Server_that_its_seeds_list_under_another_name_is_refused_with_a_remedy()
     {
         using var directory = new TemporaryDirectory();
-        var (exitCode, _, error) = await RunAsync("server", "--data", directory.File("data"), "--port", "2551", "--seed", "127.1:2551,10.0.0.2:2551");
+        var (exitCode, _, error) = await RunAsync(
+            "server", "--data", directory.File("data"), "--port", "2551", "--seed", "127.1:2551,10.0.0.2:2551");
         Assert.Equal(2, exitCode);
-        Assert.Contains("--seed 127.1:2551 is this node, which calls itself 127.0.0.1:2551: start it with --host 127.1", error, StringComparison.Ordinal);
+        Assert.Contains("--seed 127.1:2551 is this node, which calls itself 127.0.0.1:2551: start it with --host 127.1",
+            error, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -21,22 +21,24 @@ public class DependencyTests
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Persistence.RocksDb", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf", "Akka", "Akka.Persistence")]
+    [InlineData("TiKvActors.Persistence.RocksDb", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf",
+        "Akka", "Akka.Persistence")]
     [InlineData(
         "TiKvActors.Actors",
-        "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Regions", "TiKvActors.Transactions", "TiKvActors.Placement",
-        "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding", "Akka.Cluster.Tools",
-        "Akka.Persistence", "Akka.Remote", "TiKvActors.Meta")]
+        "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Regions",
+        "TiKvActors.Transactions", "TiKvActors.Placement",
+        "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster",
+        "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Persistence", "Akka.Remote", "TiKvActors.Meta")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData(
         "TiKvActors.Grpc",
-        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "Google.Protobuf", "Akka", "Akka.Cluster",
-        "Grpc.Core.Api", "Grpc.Net.Client", "Grpc.Net.Common", "Grpc.AspNetCore.Server", "Grpc.AspNetCore.Server.Reflection",
-        "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection")]
+        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
+        "Google.Protobuf", "Akka", "Akka.Cluster", "Grpc.Core.Api", "Grpc.Net.Client", "Grpc.Net.Common", "Grpc.AspNetCore.Server",
+        "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection")]
     [InlineData(
         "TiKvActors.Hosting",
-        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "TiKvActors.Client", "TiKvActors.Grpc",
-        "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding")]
+        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
+        "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding")]
     public void Assembly_references_only_the_allowed_assemblies(string project, params string[] allowed)
     {
         var used = Assembly.Load(project).GetReferencedAssemblies().Select(a => a.Name!)
@@ -51,14 +53,16 @@ public class DependencyTests
     {
         var types = new ArchLoader().LoadAssemblies(Assembly.Load(project)).Build().Types;
         var uses = types.SelectMany(t => t.Dependencies).Where(d => d.Target is not ArchUnitNET.Domain.GenericParameter)
-            .GroupBy(d => (From: d.Origin.Namespace.FullName, To: d.Target.Namespace.FullName), d => $"{d.Origin.Name} uses {d.Target.Name}")
+            .GroupBy(
+                d => (From: d.Origin.Namespace.FullName, To: d.Target.Namespace.FullName), d => $"{d.Origin.Name} uses {d.Target.Name}")
             .Where(u => u.Key.From != u.Key.To && !_publicNamespaces.Contains(u.Key.To))
             .ToList();
         bool Reaches(string from, string to, HashSet<string> seen) =>
             from == to || (seen.Add(from) && uses.Any(u => u.Key.From == from && Reaches(u.Key.To, to, seen)));
 
         var cycles = uses.Where(u => Reaches(u.Key.To, u.Key.From, [])).Select(u => (Folders: u.Key, Types: u.Distinct().Order().ToList()));
-        var report = cycles.OrderBy(c => c.Types.Count).Select(c => $"{c.Folders.From} -> {c.Folders.To}: {string.Join(", ", c.Types)}").ToList();
+        var report = cycles.OrderBy(c => c.Types.Count)
+            .Select(c => $"{c.Folders.From} -> {c.Folders.To}: {string.Join(", ", c.Types)}").ToList();
         Assert.True(report.Count == 0, $"Each of these dependencies is part of a cycle:\n{string.Join('\n', report)}");
     }
 }

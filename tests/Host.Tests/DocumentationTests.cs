@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Checks that the references in pages and comments exist, and that summaries begin as CONTRIBUTING.md asks.</summary>
+/// <summary>Checks that the references in pages and comments exist, and that the sources follow CONTRIBUTING.md.</summary>
 public partial class DocumentationTests
 {
     /// <summary>The text of each page without its code blocks, by path.</summary>
@@ -58,10 +58,19 @@ public partial class DocumentationTests
         var types =
             from source in _sources
             from Match type in PublicType().Matches(source.Value)
-            where !source.Key.StartsWith(Path.Combine("src", "Protocol"), StringComparison.Ordinal) || !type.Value.Contains(" partial ", StringComparison.Ordinal)
+            where !source.Key.StartsWith(Path.Combine("src", "Protocol"), StringComparison.Ordinal)
+                || !type.Value.Contains(" partial ", StringComparison.Ordinal)
             group type.Groups[1].Success by type.Groups[2].Value;
         Assert.Empty(types.Where(parts => !parts.Contains(true)).Select(parts => parts.Key));
     }
+
+    /// <summary>The width is <c>max_line_length</c> in .editorconfig, which the compiler doesn't enforce.</summary>
+    [Fact]
+    public void Line_of_code_fits_the_width() => Assert.Empty(
+        from path in Repository.Files("", "*.cs")
+        from line in File.ReadLines(Path.Combine(Repository.Root, path)).Index()
+        where line.Item.Length > 140
+        select $"{path}:{line.Index + 1}");
 
     private static IEnumerable<string> Headings(string page) => Heading().Matches(page).Select(m => m.Groups[1].Value.Trim());
 
@@ -92,6 +101,9 @@ public partial class DocumentationTests
     [GeneratedRegex(@"<summary>\s*(///\s*)?(Of|For|With|By|From|In|On|At|To) .{0,40}")]
     private static partial Regex BarePreposition();
 
-    [GeneratedRegex(@"^(///.*\n)?(?:\[.*\n|#.*\n)*public (?:(?:static|sealed|abstract|partial|readonly) )*(?:class|record struct|record|struct|interface|enum) (\w+)", RegexOptions.Multiline)]
+    [GeneratedRegex(
+        @"^(///.*\n)?(?:\[.*\n|#.*\n)*public (?:(?:static|sealed|abstract|partial|readonly) )*"
+            + @"(?:class|record struct|record|struct|interface|enum) (\w+)",
+        RegexOptions.Multiline)]
     private static partial Regex PublicType();
 }

@@ -5,8 +5,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Checks that bytes pass between a shell and a cluster unchanged, or are refused, whatever the locale is. <c>tkv</c> runs as a separate process,
-/// because .NET decodes arguments, standard input and output before the program sees them.
+/// Checks that bytes pass between a shell and a cluster unchanged, or are refused, whatever the locale is. <c>tkv</c> runs as a separate
+/// process, because .NET decodes arguments, standard input and output before the program sees them.
 /// </summary>
 [Collection(nameof(SharedPlayground))]
 public class ExactBytesTests(SharedPlayground cluster)
@@ -95,7 +95,8 @@ public class ExactBytesTests(SharedPlayground cluster)
         Assert.Contains("\\x", error, StringComparison.Ordinal);
         if (command[..3] == "raw")
             Assert.Contains("line 2", error, StringComparison.Ordinal);
-        Assert.Equal((0, command[..3] == "raw" ? "refused:a\t1\n" : "", ""), await ShellAsync($"tkv {command[..3]} scan refused: 'refused;'"));
+        Assert.Equal(
+            (0, command[..3] == "raw" ? "refused:a\t1\n" : "", ""), await ShellAsync($"tkv {command[..3]} scan refused: 'refused;'"));
     }
 
     [Fact]

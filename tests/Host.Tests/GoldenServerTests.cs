@@ -6,8 +6,8 @@ using Xunit.Abstractions;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Checks that this version can start with data of an earlier one. golden/meta-group is the data directory of a killed <c>tkv server</c>, which was
-/// the only member of its meta group. It was written once, by
+/// Checks that this version can start with data of an earlier one. golden/meta-group is the data directory of a killed <c>tkv server</c>,
+/// which was the only member of its meta group. It was written once, by
 /// <code>TKV_WRITE_GOLDEN=1 dotnet test tests/Host.Tests -c Release --filter GoldenServerTests</code>
 /// Never write it again: a new format gets a directory of its own.
 /// </summary>

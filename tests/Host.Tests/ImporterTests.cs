@@ -121,7 +121,8 @@ public class ImporterTests
     {
         // 10,000 pairs of 100 bytes fill five regions of 200,000 bytes.
         var file = FileOf(Enumerable.Range(0, 10_000).Select(i => Line(i * step % 10_000, hex)));
-        int[] bounds = [0, .. SplitKeys.Choose(file, hex, regionSize: 200_000).Select(key => int.Parse(key, CultureInfo.InvariantCulture)), 10_000];
+        int[] bounds =
+            [0, .. SplitKeys.Choose(file, hex, regionSize: 200_000).Select(key => int.Parse(key, CultureInfo.InvariantCulture)), 10_000];
         Assert.Equal(11, bounds.Length);
         Assert.All(bounds.Zip(bounds.Skip(1), (start, end) => end - start), keys => Assert.InRange(keys, 600, 1_400));
     }
@@ -135,13 +136,16 @@ public class ImporterTests
     [Fact]
     public void Repeated_key_is_a_split_key_only_once() => Assert.Equal(
         ["00001"],
-        SplitKeys.Choose(FileOf(Enumerable.Range(0, 10_000).Select(i => Line(i / 5_000))), hex: false, regionSize: 200_000).Select(Encoding.UTF8.GetString));
+        SplitKeys.Choose(FileOf(Enumerable.Range(0, 10_000).Select(i => Line(i / 5_000))), hex: false, regionSize: 200_000)
+            .Select(Encoding.UTF8.GetString));
 
     [Fact]
     public void Invalid_lines_yield_no_split_keys()
     {
-        Assert.Empty(SplitKeys.Choose(FileOf(Enumerable.Range(0, 1_000).Select(i => $"no tab in line {i}")), hex: false, regionSize: 1_000));
-        Assert.Empty(SplitKeys.Choose(FileOf(Enumerable.Range(0, 9).Select(i => $"{i}{new string('k', 20_000)}\tv")), hex: false, regionSize: 50_000));
+        Assert.Empty(
+            SplitKeys.Choose(FileOf(Enumerable.Range(0, 1_000).Select(i => $"no tab in line {i}")), hex: false, regionSize: 1_000));
+        Assert.Empty(SplitKeys.Choose(
+            FileOf(Enumerable.Range(0, 9).Select(i => $"{i}{new string('k', 20_000)}\tv")), hex: false, regionSize: 50_000));
     }
 
     private static string Line(int number, bool hex = false) =>

@@ -47,7 +47,8 @@ public class LargeTransactionTests
     public async Task Large_transaction_that_outlives_its_locks_is_seen_completely_or_not_at_all()
     {
         await using var playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
-        await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint, new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) });
+        await using var tikv = await TikvClient.ConnectAsync(
+            playground.Endpoint, new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) });
         var writer = tikv.Transactions;
         await using var tikvOfReader = await TikvClient.ConnectAsync(playground.Endpoint);
         var reader = tikvOfReader.Transactions;
@@ -62,7 +63,9 @@ public class LargeTransactionTests
         Assert.All(counts, count => Assert.True(count is 0 or Keys, $"{count} keys were seen of {Keys}"));
     }
 
-    /// <summary>Returns whether the transaction was committed. On a busy machine its heartbeats can come too late, so that readers roll it back.</summary>
+    /// <summary>
+    /// Returns whether the transaction was committed. On a busy machine its heartbeats can come too late, so that readers roll it back.
+    /// </summary>
     private static async Task<bool> CommitsAsync(TransactionApi client)
     {
         await using var transaction = await client.BeginAsync();

@@ -14,9 +14,9 @@ using TiKvActors.Stress;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Checks with real processes that no store serves reads after its lease has expired. One client increments a counter while the test keeps reading
-/// the counter from every store. A paused store also gets reads through separate connections while another store leads. No response may be less than
-/// the last value that was acknowledged before its request.
+/// Checks with real processes that no store serves reads after its lease has expired. One client increments a counter while the test keeps
+/// reading the counter from every store. A paused store also gets reads through separate connections while another store leads. No response
+/// may be less than the last value that was acknowledged before its request.
 /// </summary>
 [Trait("Tier", "Full")]
 public class LeaseTests
@@ -32,11 +32,11 @@ public class LeaseTests
             var leader = await story.LeaderAsync();
             await story.KnockAsync(leader);
             await leader.PauseAsync();
-            // A process reads its connections in the order in which their data arrived. After it resumes, the store reads these requests before the
-            // messages from which it learns of the new leader.
+            // A process reads its connections in the order in which their data arrived. After it resumes, the store reads these requests
+            // before the messages from which it learns of the new leader.
             var first = story.KnockAsync(leader, 1);
-            // These writes succeed only after the lease has expired and another store is elected. The old leader must not answer the next reads with
-            // its old value.
+            // These writes succeed only after the lease has expired and another store is elected. The old leader must not answer the next
+            // reads with its old value.
             await story.ProgressAsync(20);
             var then = story.KnockAsync(leader);
             await story.ProgressAsync(20);
@@ -55,8 +55,8 @@ public class LeaseTests
         for (var round = 0; round < 5; round++)
         {
             await story.TransferAsync(leader);
-            // A restarted follower no longer knows the lease that it granted to the leader. It must not help to elect another leader before this
-            // lease has expired.
+            // A restarted follower no longer knows the lease that it granted to the leader. It must not help to elect another leader before
+            // this lease has expired.
             await Task.WhenAll(followers.Select(f => f.KillAsync()));
             await Task.WhenAll(followers.Select(f => f.StartAsync()));
             await story.ProgressAsync(20);
@@ -112,8 +112,8 @@ public class LeaseTests
             var directory = new TemporaryDirectory();
             var options = ProcessCluster.Options(directory.File("data"), 3, pds) with
             {
-                // The pauses are long on a busy machine. The cluster would remove the paused node, which would then restart its actor system and lose the
-                // requests that wait there.
+                // The pauses are long on a busy machine. The cluster would remove the paused node, which would then restart its actor
+                // system and lose the requests that wait there.
                 Settings = ["tikv.pd.split-keyspaces=off", "akka.cluster.failure-detector.acceptable-heartbeat-pause=10m"],
             };
             var cluster = await ProcessCluster.StartAsync(options, _ => { }, CancellationToken.None);
@@ -135,8 +135,8 @@ public class LeaseTests
         }
 
         /// <summary>
-        /// Transfers the region's leadership to a store, and returns when this store leads. Repeats the request, because a transfer to a store that
-        /// lags behind times out.
+        /// Transfers the region's leadership to a store, and returns when this store leads. Repeats the request, because a transfer to a
+        /// store that lags behind times out.
         /// </summary>
         public Task TransferAsync(NodeProcess to) => Eventually.TrueAsync(
             async () =>

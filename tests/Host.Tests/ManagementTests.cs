@@ -9,7 +9,9 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests a node in an application on .NET's generic host, the node's HTTP endpoints, and a member that is only a client of its cluster.</summary>
+/// <summary>
+/// Tests a node in an application on .NET's generic host, the node's HTTP endpoints, and a member that is only a client of its cluster.
+/// </summary>
 public class ManagementTests
 {
     /// <summary>Dashboards and alerts rely on these names, so they must not change.</summary>
@@ -34,7 +36,8 @@ public class ManagementTests
     {
         using var directory = new TemporaryDirectory();
         var port = 2551 + PlaygroundProcess.FreePortOffset();
-        using var application = Application(new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = port - 2551 });
+        using var application = Application(
+            new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = port - 2551 });
         await application.StartAsync();
         var service = application.Services.GetRequiredService<TikvService>();
         await service.ReadyAsync().WaitAsync(TimeSpan.FromSeconds(60));
@@ -62,7 +65,8 @@ public class ManagementTests
             Assert.Equal($"127.0.0.1:{port}", members.RootElement.GetProperty("pd").GetString());
             var metrics = await http.GetStringAsync("/metrics");
             Assert.Contains($"tikv_store_open{{node=\"127.0.0.1:{port}\"}} 1\n", metrics, StringComparison.Ordinal);
-            Assert.Superset(_metrics.ToHashSet(), metrics.Split('\n').Select(line => line.Replace("# TYPE ", "", StringComparison.Ordinal)).ToHashSet());
+            Assert.Superset(_metrics.ToHashSet(),
+                metrics.Split('\n').Select(line => line.Replace("# TYPE ", "", StringComparison.Ordinal)).ToHashSet());
             using var config = JsonDocument.Parse(await http.GetStringAsync("/config"));
             Assert.Equal($"{port}", config.RootElement.GetProperty("akka.remote.dot-netty.tcp.port").GetString());
             Assert.Equal("(not shown)", config.RootElement.GetProperty("akka.remote.dot-netty.tcp.ssl.certificate.password").GetString());
@@ -109,10 +113,12 @@ public class ManagementTests
         var service = stray.Services.GetRequiredService<TikvService>();
         var ready = service.ReadyAsync();
         var membership = Tikv.Get(service.Host.System).Membership!;
-        await Eventually.TrueAsync(() => membership.Obstacle.Contains($"127.0.0.1:{port}", StringComparison.Ordinal), "it waits for the other node");
+        await Eventually.TrueAsync(
+            () => membership.Obstacle.Contains($"127.0.0.1:{port}", StringComparison.Ordinal), "it waits for the other node");
         Assert.False(membership.Refused.IsCompleted || ready.IsCompleted);
 
-        using var cluster = Application(new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = offset });
+        using var cluster = Application(
+            new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = offset });
         await cluster.StartAsync();
         var refusal = await Assert.ThrowsAsync<StorageException>(() => ready.WaitAsync(TimeSpan.FromSeconds(60)));
         Assert.Contains($"127.0.0.1:{port}, which is listed in tikv.meta.members, belongs to", refusal.Message, StringComparison.Ordinal);

@@ -5,7 +5,9 @@ using TiKvActors.Hosting;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests <c>ctl member</c> as a user types it, with a meta group of one member. The nodes of the added members are never started.</summary>
+/// <summary>
+/// Tests <c>ctl member</c> as a user types it, with a meta group of one member. The nodes of the added members are never started.
+/// </summary>
 public sealed class MemberCommandTests
 {
     private readonly int _portOffset = PlaygroundProcess.FreePortOffset();

@@ -10,7 +10,8 @@ public class NodeProcessTests
     public async Task Node_process_answers_the_next_command_after_a_refused_one()
     {
         using var directory = new TemporaryDirectory();
-        await using var cluster = await ProcessCluster.StartAsync(ProcessCluster.Options(directory.Path, 1), _ => { }, CancellationToken.None);
+        await using var cluster = await ProcessCluster.StartAsync(
+            ProcessCluster.Options(directory.Path, 1), _ => { }, CancellationToken.None);
         var node = cluster.Nodes[0];
         for (var i = 0; i < 2; i++)
         {

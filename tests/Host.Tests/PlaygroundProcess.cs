@@ -15,13 +15,15 @@ internal sealed class PlaygroundProcess : TkvProcess
     /// </summary>
     private const int Step = 30;
 
-    /// <summary>The ports of the first store, from which those of the other stores follow: actor protocol, PD, store, status, management.</summary>
+    /// <summary>
+    /// The ports of the first store, from which those of the other stores follow: actor protocol, PD, store, status, management.
+    /// </summary>
     private static readonly int[] _firstPorts = [FirstActorPort, FirstPdPort, 20160, 20180, FirstManagementPort];
 
     /// <summary>
-    /// The offsets of this test project. Projects run at the same time, and a stopped node must find its ports free when it returns. So no two
-    /// projects share an offset, and <c>tkv bench</c> uses those from 5,000. All ports are below those of Actors.Tests, and below the range from which the
-    /// system chooses ports for outgoing connections.
+    /// The offsets of this test project. Projects run at the same time, and a stopped node must find its ports free when it returns. So no
+    /// two projects share an offset, and <c>tkv bench</c> uses those from 5,000. All ports are below those of Actors.Tests, and below the
+    /// range from which the system chooses ports for outgoing connections.
     /// </summary>
     private static readonly (int First, int Count) _offsets = typeof(PlaygroundProcess).Assembly.GetName().Name switch
     {
@@ -30,7 +32,9 @@ internal sealed class PlaygroundProcess : TkvProcess
         _ => (1_085, 80),
     };
 
-    /// <summary>Counts the offsets that were tried. It begins at the process id, so that two test runs seldom try the same offset.</summary>
+    /// <summary>
+    /// Counts the offsets that were tried. It begins at the process id, so that two test runs seldom try the same offset.
+    /// </summary>
     private static int _taken = Environment.ProcessId;
 
     private PlaygroundProcess(string arguments, int portOffset, IReadOnlyDictionary<string, string>? environment)

@@ -21,7 +21,8 @@ public class PlaygroundTests
         for (var round = 0; round < 3; round++)
         {
             await using var playground = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\"", offset);
-            await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) });
+            await using var tikv = await TikvClient.ConnectAsync(
+                playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) });
             var client = tikv.Raw;
             await EveryAcknowledgedWriteIsThere(client, acknowledged, attempted);
             using var stop = new CancellationTokenSource();
@@ -107,7 +108,9 @@ public class PlaygroundTests
         Assert.Equal(0, await same.TerminateAsync());
     }
 
-    /// <summary>Writes increasing numbers to one key. The stored value must be the last acknowledged one, or that of a later attempt.</summary>
+    /// <summary>
+    /// Writes increasing numbers to one key. The stored value must be the last acknowledged one, or that of a later attempt.
+    /// </summary>
     private static async Task WriteAsync(
         RawApi client, string key, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted,
         CancellationToken stop)

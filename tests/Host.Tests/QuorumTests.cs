@@ -18,14 +18,16 @@ public class QuorumTests
         using var directory = new TemporaryDirectory();
         var options = ProcessCluster.Options(directory.Path, 3, pds: 1);
         await using var cluster = await ProcessCluster.StartAsync(options, _ => { }, CancellationToken.None);
-        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(8) });
+        await using var tikv = await TikvClient.ConnectAsync(
+            cluster.Endpoints, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(8) });
         var client = tikv.Raw;
         await client.PutAsync(Bytes("k"), Bytes("v"));
         // Store 1 keeps running, because it has PD. Each command is a new client, and has to connect to PD first.
         await Task.WhenAll(cluster.Nodes.Skip(1).Select(n => byKill ? n.KillAsync() : n.StopAsync()));
 
-        // If store 1 was the leader, it takes a while to notice that it has lost its quorum. On a busy machine, the response to a write can also be
-        // so late that the client reports an unknown outcome. The calls are therefore repeated until they fail with the expected error.
+        // If store 1 was the leader, it takes a while to notice that it has lost its quorum. On a busy machine, the response to a write can
+        // also be so late that the client reports an unknown outcome. The calls are therefore repeated until they fail with the
+        // expected error.
         foreach (var failure in new[]
         {
             await FailureOfAsync(() => client.GetAsync(Bytes("k"))),

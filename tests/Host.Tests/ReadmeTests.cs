@@ -94,6 +94,7 @@ public class ReadmeTests(SharedPlayground cluster)
 
     private sealed class Caller : ReceiveActor
     {
-        public Caller(TaskCompletionSource<ITxnSessionResponse> end) => Receive<ITxnSessionResponse>(response => end.TrySetResult(response));
+        public Caller(TaskCompletionSource<ITxnSessionResponse> end) =>
+            Receive<ITxnSessionResponse>(response => end.TrySetResult(response));
     }
 }

@@ -12,5 +12,6 @@ internal static class Repository
     public static IEnumerable<string> Files(string folder, string pattern) =>
         Directory.EnumerateFiles(Path.Combine(Root, folder), pattern, SearchOption.AllDirectories)
             .Select(file => Path.GetRelativePath(Root, file))
-            .Where(file => !file.Split(Path.DirectorySeparatorChar).Any(part => part is "bin" or "obj" or "artifacts" or "node_modules" || part[0] == '.'));
+            .Where(file => !file.Split(Path.DirectorySeparatorChar)
+                .Any(part => part is "bin" or "obj" or "artifacts" or "node_modules" || part[0] == '.'));
 }

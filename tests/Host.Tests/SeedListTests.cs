@@ -36,5 +36,6 @@ public class SeedListTests
         Assert.Equal(ExitCode.BadUsage, Assert.Throws<CommandException>(() => Number(seeds, "a")).ExitCode);
 
     private static string Number(string seeds, string host, params string[] founders) => string.Join(
-        ' ', SeedList.Number(seeds.Split(','), host, [.. founders.Select((address, i) => new MetaMember { Id = (ulong)i + 1, Address = address })]));
+        ' ', SeedList.Number(
+            seeds.Split(','), host, [.. founders.Select((address, i) => new MetaMember { Id = (ulong)i + 1, Address = address })]));
 }

@@ -29,7 +29,9 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// <summary>The additional environment variables of each node.</summary>
     public Func<int, IReadOnlyDictionary<string, string>?> Environment { get; init; } = _ => null;
 
-    /// <summary>The directory that contains the nodes' data directories. Null: a temporary directory, which is deleted with the cluster.</summary>
+    /// <summary>
+    /// The directory that contains the nodes' data directories. Null: a temporary directory, which is deleted with the cluster.
+    /// </summary>
     public string? Root { get; init; }
 
     /// <summary>PD's addresses, separated by commas.</summary>
@@ -88,8 +90,8 @@ internal sealed class ServerCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the output of <c>ctl cluster show</c> for one node, or for the last member if the node has no PD: members that are Up and reachable,
-    /// the number of all members, and PD's node.
+    /// Returns the output of <c>ctl cluster show</c> for one node, or for the last member if the node has no PD: members that are Up and
+    /// reachable, the number of all members, and PD's node.
     /// </summary>
     public async Task<(IReadOnlyList<string> Up, int All, string Pd)> ShowAsync(int from)
     {

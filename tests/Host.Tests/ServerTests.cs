@@ -68,7 +68,8 @@ public class ServerTests(ITestOutputHelper print)
     [Trait("Tier", "Full")]
     public async Task PD_stays_on_a_paused_node_and_moves_from_a_killed_one_without_waiting_for_the_failure_detector()
     {
-        await using var cluster = new ServerCluster(3, print) { Settings = "--set akka.cluster.failure-detector.acceptable-heartbeat-pause=1h" };
+        await using var cluster =
+            new ServerCluster(3, print) { Settings = "--set akka.cluster.failure-detector.acceptable-heartbeat-pause=1h" };
         await cluster.StartAsync(0, 1, 2);
         await cluster.AreMembersAsync(0, 1, 2);
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
@@ -172,8 +173,8 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// While the first node runs, the second one fails because the port is in use. After the first one was killed, the second one reports which store
-    /// has its address, and how to remove that store.
+    /// While the first node runs, the second one fails because the port is in use. After the first one was killed, the second one reports
+    /// which store has its address, and how to remove that store.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -195,7 +196,8 @@ public class ServerTests(ITestOutputHelper print)
 
         await using var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0));
         var admin = tikv.Admin;
-        async Task<ulong> StoreThereAsync() => (await admin.ListStoresAsync()).SingleOrDefault(s => s.Address == cluster.StoreOf(2))?.Id ?? 0;
+        async Task<ulong> StoreThereAsync() =>
+            (await admin.ListStoresAsync()).SingleOrDefault(s => s.Address == cluster.StoreOf(2))?.Id ?? 0;
         await Eventually.TrueAsync(async () => await StoreThereAsync() != 0, "the first one's store is registered");
         var first = await StoreThereAsync();
         await cluster[2].KillAsync();
@@ -241,7 +243,8 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// A rolling replacement continues as soon as a node is ready. If this node were ready, the loss of one more directory would lose the cluster.
+    /// A rolling replacement continues as soon as a node is ready. If this node were ready, the loss of one more directory would lose
+    /// the cluster.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -255,7 +258,8 @@ public class ServerTests(ITestOutputHelper print)
         var empty = cluster.Launch(2);
         await Eventually.TrueAsync(
             () => empty.Output.Split('\n').Any(line => line.StartsWith("waiting:", StringComparison.Ordinal)
-                && line.Contains("PD refuses store", StringComparison.Ordinal) && line.Contains("ctl store remove", StringComparison.Ordinal)
+                && line.Contains("PD refuses store", StringComparison.Ordinal)
+                && line.Contains("ctl store remove", StringComparison.Ordinal)
                 && line.Contains("member 3 of the meta group is refused", StringComparison.Ordinal)
                 && line.Contains("ctl member replace 3", StringComparison.Ordinal)),
             () => $"it waits to be let in:\n{empty.Output}");
@@ -297,7 +301,8 @@ public class ServerTests(ITestOutputHelper print)
     public async Task Copy_of_a_store_is_refused_and_the_original_continues()
     {
         using var root = new TemporaryDirectory();
-        await using var cluster = new ServerCluster(4, print) { Members = 1, Root = root.Path, Settings = "--set tikv.pd.initial-stores=3" };
+        await using var cluster =
+            new ServerCluster(4, print) { Members = 1, Root = root.Path, Settings = "--set tikv.pd.initial-stores=3" };
         await Task.WhenAll(
             cluster.Launch(0).ReadyAsync(), cluster.Launch(1, "--role store").ReadyAsync(), cluster.Launch(2, "--role store").ReadyAsync());
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
@@ -344,12 +349,15 @@ public class ServerTests(ITestOutputHelper print)
     [InlineData("tikv.grpc.max-receive-size = 0 is not allowed", "--set", "tikv.grpc.max-receive-size=0")]
     [InlineData("the ports for clients (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0", "--host", "0.0.0.0")]
     [InlineData("the ports for clients (tikv.grpc) would be open", "--set", "tikv.grpc.host=0.0.0.0")]
-    [InlineData("the actor protocol's port would be open without TLS to every machine that can reach 0.0.0.0", "--host", "0.0.0.0", "--no-grpc")]
+    [InlineData("the actor protocol's port would be open without TLS to every machine that can reach 0.0.0.0",
+        "--host", "0.0.0.0", "--no-grpc")]
     [InlineData("the port for management (tikv.management) would be open", "--set", "tikv.management.host=0.0.0.0")]
     [InlineData("would have no TLS, but the actor protocol has it", "--set", Ssl + ".enable-ssl=on")]
-    [InlineData("would accept connections without a valid certificate", "--set", Ssl + ".enable-ssl=on", "--set", Ssl + ".ssl.suppress-validation=on", "--no-grpc", "--set", "tikv.management.enabled=off")]
+    [InlineData("would accept connections without a valid certificate", "--set", Ssl + ".enable-ssl=on", "--set",
+        Ssl + ".ssl.suppress-validation=on", "--no-grpc", "--set", "tikv.management.enabled=off")]
     [InlineData("tikv.tls.key-file is not set", "--set", "tikv.tls.certificate-file=node.pem")]
-    [InlineData("/nonexistent/node.pfx is missing", "--allow-plaintext", "--set", Ssl + ".enable-ssl=on", "--set", Ssl + ".ssl.certificate.path=\"/nonexistent/node.pfx\"")]
+    [InlineData("/nonexistent/node.pfx is missing", "--allow-plaintext", "--set", Ssl + ".enable-ssl=on", "--set",
+        Ssl + ".ssl.certificate.path=\"/nonexistent/node.pfx\"")]
     [InlineData("api-version", "--host", "0.0.0.0", "--allow-plaintext", "--set", "tikv.pd.api-version=v9")]
     public async Task Invalid_server_argument_is_named(string expected, params string[] arguments)
     {

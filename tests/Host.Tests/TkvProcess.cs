@@ -44,7 +44,9 @@ internal class TkvProcess : IAsyncDisposable
         }
     }
 
-    /// <summary>Completes when the process serves clients. Fails if the process ends before that; <see cref="Output"/> then says why.</summary>
+    /// <summary>
+    /// Completes when the process serves clients. Fails if the process ends before that; <see cref="Output"/> then says why.
+    /// </summary>
     public Task Ready => _ready.Task;
 
     /// <summary>Waits until the process serves clients. If it doesn't in time, it is killed.</summary>

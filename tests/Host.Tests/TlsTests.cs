@@ -41,7 +41,8 @@ public sealed class TlsTests : IDisposable
         }
 
         using var plaintext = new Stranger();
-        await Assert.ThrowsAsync<ActorNotFoundException>(() => plaintext.IdentifyAsync(playground.ActorAddress, "/user/tikv", TimeSpan.FromSeconds(3)));
+        await Assert.ThrowsAsync<ActorNotFoundException>(
+            () => plaintext.IdentifyAsync(playground.ActorAddress, "/user/tikv", TimeSpan.FromSeconds(3)));
         Assert.Equal(0, await playground.TerminateAsync());
     }
 

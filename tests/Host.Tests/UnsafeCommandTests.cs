@@ -40,7 +40,8 @@ public class UnsafeCommandTests
         async Task<string> RecoverAsync(string answer, string? within, int exitCode)
         {
             await using var command = new TkvProcess(
-                $"ctl unsafe recover {lost} --endpoint {playground.Endpoint}", new Dictionary<string, string> { ["TERM"] = "dumb" }, within);
+                $"ctl unsafe recover {lost} --endpoint {playground.Endpoint}",
+                new Dictionary<string, string> { ["TERM"] = "dumb" }, within);
             await command.TypeAsync(answer);
             Assert.True(await command.ExitAsync() == exitCode, command.Output);
             return command.Output;

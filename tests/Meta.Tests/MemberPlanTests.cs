@@ -118,8 +118,8 @@ public sealed class MemberPlanTests
     }
 
     /// <summary>
-    /// Operators repeat their requests and contradict each other. Members join, lag, fail and return, and the leader changes. Some decisions are
-    /// made from an outdated state.
+    /// Operators repeat their requests and contradict each other. Members join, lag, fail and return, and the leader changes. Some
+    /// decisions are made from an outdated state.
     /// </summary>
     [Fact]
     public void Configuration_converges_to_the_member_table_in_random_histories()
@@ -332,7 +332,9 @@ public sealed class MemberPlanTests
                 Apply(new ChangePeerV2Request());
         }
 
-        /// <param name="random">Chooses any live voter as the leader. If null, the leader changes only if it is dead or no longer a voter.</param>
+        /// <param name="random">
+        /// Chooses any live voter as the leader. If null, the leader changes only if it is dead or no longer a voter.
+        /// </param>
         public void Elect(Random? random)
         {
             var candidates = Voters.Where(Living.Contains).ToList();

@@ -47,7 +47,8 @@ public sealed class MemberTableTests
         Accepted(MemberChanges.Remove(3));
         Assert.Contains("cannot be used again", Refused(MemberChanges.Add(3, "host-3:1")), StringComparison.Ordinal);
         Assert.Contains("cannot be used again", Refused(MemberChanges.Replace(2, 3, "host-3:1")), StringComparison.Ordinal);
-        Assert.Contains("already removed: add member 4 instead", Refused(MemberChanges.Replace(3, 4, "host-4:1")), StringComparison.Ordinal);
+        Assert.Contains(
+            "already removed: add member 4 instead", Refused(MemberChanges.Replace(3, 4, "host-4:1")), StringComparison.Ordinal);
         Assert.Contains("removed", MemberTable.Admit(3, Token("x"), "host-3:1", _table).Refused, StringComparison.Ordinal);
         // The address of the removed member is free.
         Accepted(MemberChanges.Add(4, "host-3:1"));
@@ -59,7 +60,8 @@ public sealed class MemberTableTests
     public void Removal_needs_a_live_majority_of_the_remaining_voters()
     {
         _living = [1, 2];
-        Assert.Contains("no majority would be left: of the voters 1, 3 only [1]", Refused(MemberChanges.Remove(2)), StringComparison.Ordinal);
+        Assert.Contains(
+            "no majority would be left: of the voters 1, 3 only [1]", Refused(MemberChanges.Remove(2)), StringComparison.Ordinal);
         // With the new member, two of three voters are alive.
         Accepted(MemberChanges.Replace(3, 4, "host-3:1"));
         _table = _three;
@@ -83,7 +85,8 @@ public sealed class MemberTableTests
         Accepted(MemberChanges.Replace(3, 4, "host-4:1"));
         Accepted(MemberChanges.Add(4, "host-4:1"));
         Assert.Same(once, _table);
-        Assert.Contains("member 4 is already taking the place of member 3", Refused(MemberChanges.Replace(3, 5, "host-5:1")), StringComparison.Ordinal);
+        Assert.Contains(
+            "member 4 is already taking the place of member 3", Refused(MemberChanges.Replace(3, 5, "host-5:1")), StringComparison.Ordinal);
         Assert.Contains("needs a new id", Refused(MemberChanges.Replace(3, 3, "host-5:1")), StringComparison.Ordinal);
         _table = MemberTable.Replaced(_table, 3, 4);
         once = _table;

@@ -122,7 +122,8 @@ public sealed class MetaAdmissionTests
         Assert.True(founder.IsOfFounder(Open(2).Hellos("", []).Single(h => h.To.Id == 1).Hello));
 
         var table = MemberTable.Of(Members);
-        Assert.Contains("has no member 4 yet", four.Receive(founder.Answer(hello, new MemberAdmission(null, "has no member 4 yet", table))));
+        Assert.Contains(
+            "has no member 4 yet", four.Receive(founder.Answer(hello, new MemberAdmission(null, "has no member 4 yet", table))));
         Assert.Contains("lost", four.Receive(founder.Answer(hello, new MemberAdmission("lost", null, table))));
         Assert.False(four.Membership.Added || four.IsComplete);
         Assert.Null(four.Receive(founder.Answer(hello, new MemberAdmission(null, null, table))));

@@ -77,7 +77,12 @@ public sealed class MetaCallsTests
     public void Busy_or_full_member_is_retried()
     {
         Call("a");
-        foreach (var error in new[] { RegionErrors.ServerIsBusy("x", TimeSpan.Zero), RegionErrors.DiskFull(2, "x"), RegionErrors.UndeterminedResult("x") })
+        foreach (var error in new[]
+        {
+            RegionErrors.ServerIsBusy("x", TimeSpan.Zero),
+            RegionErrors.DiskFull(2, "x"),
+            RegionErrors.UndeterminedResult("x"),
+        })
         {
             Answer(Attempt(to: 2), error);
             Nothing();
@@ -215,7 +220,8 @@ public sealed class MetaCallsTests
     }
 
     /// <summary>
-    /// Members send any response, late or never. Each call has one outcome, no later than its deadline, and calls with the same key succeed in order.
+    /// Members send any response, late or never. Each call has one outcome, no later than its deadline, and calls with the same key succeed
+    /// in order.
     /// </summary>
     [Fact]
     public void Calls_end_exactly_once_and_by_their_deadline_in_random_histories()
@@ -264,8 +270,10 @@ public sealed class MetaCallsTests
                 {
                     Assert.True(begun.Remove(outcome.Caller, out var since), $"seed {seed}: {outcome.Caller} ended twice");
                     Assert.InRange(now - since, TimeSpan.Zero, _settings.Deadline);
-                    Assert.True(outcome.Failure is null || now - since == _settings.Deadline, $"seed {seed}: {outcome.Caller} failed before its deadline");
-                    Assert.True(outcome.Failure is not null || outcome.Caller.Number > last[outcome.Caller.Key], $"seed {seed}: {outcome.Caller} came late");
+                    Assert.True(outcome.Failure is null || now - since == _settings.Deadline,
+                        $"seed {seed}: {outcome.Caller} failed before its deadline");
+                    Assert.True(outcome.Failure is not null || outcome.Caller.Number > last[outcome.Caller.Key],
+                        $"seed {seed}: {outcome.Caller} came late");
                     if (outcome.Failure is null)
                         last[outcome.Caller.Key] = outcome.Caller.Number;
                 }
@@ -323,7 +331,8 @@ public sealed class MetaCallsTests
     private void Pass(TimeSpan time)
     {
         _now += time;
-        Assert.True(_calls.NextEvent is null || _calls.NextEvent <= _now || _calls.Attempts.Count == 0, "time has passed, and nobody saw it");
+        Assert.True(
+            _calls.NextEvent is null || _calls.NextEvent <= _now || _calls.Attempts.Count == 0, "time has passed, and nobody saw it");
         _calls.Advance(_now);
     }
 }

@@ -40,7 +40,9 @@ public sealed class MetaEngineTests : IDisposable
 
     public void Dispose() => _folder.Delete(recursive: true);
 
-    /// <summary>The entries come in batches of any size. The engine also has rows of another region, and is closed and opened in between.</summary>
+    /// <summary>
+    /// The entries come in batches of any size. The engine also has rows of another region, and is closed and opened in between.
+    /// </summary>
     [Fact]
     public void Engine_holds_the_same_state_as_the_model_after_random_histories()
     {
@@ -127,7 +129,8 @@ public sealed class MetaEngineTests : IDisposable
     {
         using var engines = Open("mixed");
         var told = new List<object>();
-        using var applier = new EntryApplier<string>(engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
+        using var applier = new EntryApplier<string>(
+            engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
         applier.Register("meta", new RegionApplier(Meta, 1, 1, 5, new RaftTruncatedState()));
         applier.Register("rows", new RegionApplier(Rows, 8, 1, 5, new RaftTruncatedState()));
         applier.Apply(MetaRegion.Id, [EntryOf(6, new RaftCmdRequest { Requests = { Requests.Put("row", "value") } })], isAwaited: true);

@@ -105,7 +105,8 @@ public sealed class KeyspacesTests
     public void Regions_are_split_where_keyspaces_begin_and_end()
     {
         Create("shop");
-        var region = new Region { Id = 3, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 }, Peers = { new Peer { Id = 4, StoreId = 1 } } };
+        var region =
+            new Region { Id = 3, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 }, Peers = { new Peer { Id = 4, StoreId = 1 } } };
         Assert.Equal(["r000000", "r000001", "r000002", "x000000", "x000001", "x000002"], SplitKeys(region));
         region.StartKey = Bound("r000001");
         Assert.Equal(["r000002", "x000000", "x000001", "x000002"], SplitKeys(region));
@@ -118,7 +119,10 @@ public sealed class KeyspacesTests
     [Fact]
     public void Regions_of_different_keyspaces_do_not_merge()
     {
-        foreach (var (id, start, end) in new[] { (3ul, "r000000", "r000001"), (5ul, "r000001", "r0000017a"), (7ul, "r0000017a", "r000002") })
+        foreach (var (id, start, end) in new[]
+        {
+            (3ul, "r000000", "r000001"), (5ul, "r000001", "r0000017a"), (7ul, "r0000017a", "r000002"),
+        })
         {
             Create($"k{id}");
             Report(id, start, end);
@@ -149,7 +153,8 @@ public sealed class KeyspacesTests
     public void Random_merge_does_not_cross_the_border_between_raw_and_transactional_keys()
     {
         ReportRegionsBetweenKeyKinds(size: 90 << 20);
-        Ask<ChangeSchedulerResponse>(new ChangeSchedulerRequest { Scheduler = new Scheduler { Name = "random-merge" }, Change = SchedulerChange.Add });
+        Ask<ChangeSchedulerResponse>(
+            new ChangeSchedulerRequest { Scheduler = new Scheduler { Name = "random-merge" }, Change = SchedulerChange.Add });
         Persist(_pd.Schedule(default, Wall, new Random(1)));
         var merge = Assert.Single(Ask<ListOperatorsResponse>(new ListOperatorsRequest { WithEnded = true }).Operators);
         Assert.Equal([7ul, 9ul], new[] { merge.RegionId, merge.MergeIntoRegionId }.Order());
@@ -174,14 +179,16 @@ public sealed class KeyspacesTests
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
             Peers = { new Peer { Id = id + 1, StoreId = 1 } },
         };
-        Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0], Term = 6, ApproximateSize = size });
+        Ask<RegionHeartbeatResponse>(
+            new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0], Term = 6, ApproximateSize = size });
         _pd.ApplyPendingHeartbeats();
     }
 
     private string[] SplitKeys(Region region)
     {
         region.RegionEpoch.Version++;
-        var answer = Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = region.Clone(), Leader = region.Peers[0], Term = 6 });
+        var answer = Ask<RegionHeartbeatResponse>(
+            new RegionHeartbeatRequest { Region = region.Clone(), Leader = region.Peers[0], Term = 6 });
         return [.. (answer.SplitRegion?.Keys ?? []).Select(k => Text(RegionKeys.ToTxnKey(k)))];
 
         static string Text(ByteString key) => $"{(char)key[0]}{Convert.ToHexStringLower(key.Span[1..])}";

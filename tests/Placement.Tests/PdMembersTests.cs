@@ -60,7 +60,8 @@ public sealed class PdMembersTests
         Persist(decision.Events);
         var answer = Assert.IsType<GetMembersResponse>(decision.Answer);
         return string.Join(", ", answer.Members.Select(m =>
-            $"{m.MemberId} {m.PeerUrls.Single()["tcp://".Length..]} {string.Join(' ', m.ClientUrls)}{(m.Equals(answer.Leader) ? "*" : "")}"));
+            $"{m.MemberId} {m.PeerUrls.Single()["tcp://".Length..]} "
+                + $"{string.Join(' ', m.ClientUrls)}{(m.Equals(answer.Leader) ? "*" : "")}"));
     }
 
     private void Move(bool throughSnapshot, string address, string url)

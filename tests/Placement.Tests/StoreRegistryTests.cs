@@ -317,7 +317,9 @@ public sealed class StoreRegistryTests
         Assert.Equal(StoreCondition.Tombstone, Status(4).Condition);
     }
 
-    /// <summary>A node stops with its store. If two of the three members of the meta group stopped this way, PD would lose its quorum.</summary>
+    /// <summary>
+    /// A node stops with its store. If two of the three members of the meta group stopped this way, PD would lose its quorum.
+    /// </summary>
     [Fact]
     public void Removed_store_becomes_a_tombstone_only_after_its_node_has_left_the_meta_group()
     {
@@ -348,7 +350,8 @@ public sealed class StoreRegistryTests
     [Fact]
     public void Number_of_regions_that_move_at_once_is_limited()
     {
-        _pd = new PdState(Config with { Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 1 } }, ByteString.CopyFromUtf8("limited"));
+        _pd = new PdState(
+            Config with { Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 1 } }, ByteString.CopyFromUtf8("limited"));
         _journal.ForEach(_pd.Apply);
         Persist(_pd.Start([]));
         var region = Bootstrap(4);

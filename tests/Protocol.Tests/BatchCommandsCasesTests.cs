@@ -45,7 +45,8 @@ public class BatchCommandsCasesTests
                 message.Name.EndsWith("Request", StringComparison.Ordinal), typeof(IRegionRequest).IsAssignableFrom(message.ClrType));
             Assert.Equal(
                 message.Name.EndsWith("Response", StringComparison.Ordinal), typeof(IRegionResponse).IsAssignableFrom(message.ClrType));
-            Assert.Equal(message.FindFieldByName("region_error") is not null && message.FindFieldByName("error")?.FieldType == FieldType.String,
+            Assert.Equal(
+                message.FindFieldByName("region_error") is not null && message.FindFieldByName("error")?.FieldType == FieldType.String,
                 typeof(IErrorTextResponse).IsAssignableFrom(message.ClrType));
         }
     }

@@ -36,8 +36,8 @@ public partial class ManifestsTests
     }
 
     /// <summary>
-    /// The requests and responses without a manifest, because actors do not exchange them. The gRPC layer answers these requests by sending other ones to
-    /// the actors. RegionResponse is only a part of a response.
+    /// The requests and responses without a manifest, because actors do not exchange them. The gRPC layer answers these requests by sending
+    /// other ones to the actors. RegionResponse is only a part of a response.
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [

@@ -32,8 +32,8 @@ public class FoundBySimulationTests
         Assert.Equal(index, group[1].Node.CommittedIndex);
     }
 
-    // The only voter left had the shorter log, and did not know that the removal of the other peers was applied. These peers refused to vote for
-    // it, and did not campaign themselves.
+    // The only voter left had the shorter log, and did not know that the removal of the other peers was applied. These peers refused to
+    // vote for it, and did not campaign themselves.
     [Fact]
     public void Candidate_learns_the_commit_index_from_its_voters()
     {
@@ -78,8 +78,8 @@ public class FoundBySimulationTests
         Assert.Equal(group[2].Node.Term, group[1].Node.Term);
     }
 
-    // Only one store had applied the split that created the group. On the other stores, the parent's peer was removed before the split, or got a
-    // later snapshot.
+    // Only one store had applied the split that created the group. On the other stores, the parent's peer was removed before the split, or
+    // got a later snapshot.
     [Fact]
     public void Group_in_which_only_one_voter_has_data_becomes_available()
     {
@@ -146,7 +146,14 @@ public class FoundBySimulationTests
         message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && !message.Reject;
 
     private static Message NoDataFrom(ulong from, ulong to) =>
-        new() { MsgType = MessageType.MsgRequestPreVoteResponse, From = from, To = to, Reject = true, Context = ByteString.CopyFromUtf8("NoData") };
+        new()
+        {
+            MsgType = MessageType.MsgRequestPreVoteResponse,
+            From = from,
+            To = to,
+            Reject = true,
+            Context = ByteString.CopyFromUtf8("NoData"),
+        };
 
     private static Message PassedOnFrom(ulong from, ulong to, ulong index) => new()
     {
@@ -155,6 +162,9 @@ public class FoundBySimulationTests
         To = to,
         Term = 9,
         Context = ByteString.CopyFromUtf8("PassedOn"),
-        Snapshot = new Snapshot { Metadata = new SnapshotMetadata { Index = index, Term = 9, ConfState = new ConfState { Voters = { 1, 2, 3 } } } },
+        Snapshot = new Snapshot
+        {
+            Metadata = new SnapshotMetadata { Index = index, Term = 9, ConfState = new ConfState { Voters = { 1, 2, 3 } } },
+        },
     };
 }

@@ -96,8 +96,8 @@ public class GroupConfigTests
         Assert.Contains("joint", problem);
     }
 
-    // After random changes, no peer is both voter and learner, every majority of a configuration shares a voter with every majority of the next one,
-    // and the state survives a round trip.
+    // After random changes, no peer is both voter and learner, every majority of a configuration shares a voter with every majority of the
+    // next one, and the state survives a round trip.
     [Fact]
     public void Random_changes_keep_the_configuration_valid() =>
         Check.One(Config.QuickThrowOnFailure.WithMaxTest(500), Prop.ForAll<byte[]>(draws =>

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
-/// Tests what the Raft paper ("In Search of an Understandable Consensus Algorithm", extended version) and Ongaro's thesis ("Consensus: Bridging
-/// Theory and Practice") demand. The comments name the sections.
+/// Tests what the Raft paper ("In Search of an Understandable Consensus Algorithm", extended version) and Ongaro's thesis ("Consensus:
+/// Bridging Theory and Practice") demand. The comments name the sections.
 /// </summary>
 public class PaperTests
 {
@@ -151,8 +151,8 @@ public class PaperTests
         Assert.Equal((RaftRole.Follower, 2UL), (group[1].Node.Role, group[1].Node.LeaderId));
     }
 
-    // 5.3: a follower refuses an append if it lacks the entry before it. Otherwise it deletes the first conflicting entry and all that follow it,
-    // and appends the new ones (figure 7).
+    // 5.3: a follower refuses an append if it lacks the entry before it. Otherwise it deletes the first conflicting entry and all that
+    // follow it, and appends the new ones (figure 7).
     [Fact]
     public void Conflicting_entries_are_replaced()
     {
@@ -275,8 +275,8 @@ public class PaperTests
         Assert.Equal(index, group[1].Node.CommittedIndex);
     }
 
-    // Thesis 10.2.1: a majority of followers can commit an entry before the leader's own write is durable. The leader does not apply the entry
-    // before that.
+    // Thesis 10.2.1: a majority of followers can commit an entry before the leader's own write is durable. The leader does not apply the
+    // entry before that.
     [Fact]
     public void Leader_applies_an_entry_only_when_its_own_write_is_durable()
     {
@@ -369,8 +369,8 @@ public class PaperTests
 
     private static ConfChangeSingle Single(ConfChangeType type, ulong id) => new() { ChangeType = type, NodeId = id };
 
-    // 6: elections use the latest configuration. Here that is the latest applied one, so a peer does not campaign while it has a committed change
-    // that it has not applied.
+    // 6: elections use the latest configuration. Here that is the latest applied one, so a peer does not campaign while it has a committed
+    // change that it has not applied.
     [Fact]
     public void Peer_does_not_campaign_before_it_has_applied_a_committed_configuration_change()
     {
@@ -401,8 +401,8 @@ public class PaperTests
         Assert.Contains(group.Leader.Config.Id, new ulong[] { 2, 3 });
     }
 
-    // 6, thesis 4.2.3: a server that has heard its leader within the minimum election timeout ignores vote requests, so a removed server does not
-    // disrupt the group.
+    // 6, thesis 4.2.3: a server that has heard its leader within the minimum election timeout ignores vote requests, so a removed server
+    // does not disrupt the group.
     [Fact]
     public void Peer_that_hears_its_leader_ignores_vote_requests()
     {
@@ -513,8 +513,8 @@ public class PaperTests
         }
     }
 
-    // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign at once. The other peers vote for it
-    // although their leader lives.
+    // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign at once. The other peers
+    // vote for it although their leader lives.
     [Fact]
     public void Leadership_is_transferred_at_once()
     {

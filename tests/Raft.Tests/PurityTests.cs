@@ -3,7 +3,8 @@ using System.Reflection;
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
-/// Tests that the Raft core gets time and random numbers as parameters, and uses no threads, disks or actors. The tests search its source files.
+/// Tests that the Raft core gets time and random numbers as parameters, and uses no threads, disks or actors.
+/// The tests search its source files.
 /// </summary>
 public class PurityTests
 {

@@ -52,15 +52,16 @@ public class QuorumTests
 
     // Paper, section 6: "agreement requires separate majorities from both the old and new configurations".
     [Fact]
-    public void Joint_configuration_decides_only_what_both_halves_decide() => Check.One(_many, Prop.ForAll<byte[], bool?[]>((values, votes) =>
-    {
-        var config = GroupConfig.From(new Protocol.Eraftpb.ConfState { Voters = { 1, 2, 3 }, VotersOutgoing = { 3, 4, 5, 6 } });
-        ulong Value(ulong id) => (int)id < values.Length ? values[id] : 0UL;
-        bool? Vote(ulong id) => (int)id < votes.Length ? votes[id] : null;
-        var halves = new[] { Quorum.Count(config.Voters, Vote), Quorum.Count(config.Outgoing, Vote) };
-        var outcome = halves.Contains(VoteOutcome.Lost) ? VoteOutcome.Lost
-            : halves.Contains(VoteOutcome.Pending) ? VoteOutcome.Pending : VoteOutcome.Won;
-        return config.Reached(Value) == Math.Min(Quorum.Reached(config.Voters, Value), Quorum.Reached(config.Outgoing, Value))
-            && config.Count(Vote) == outcome;
-    }));
+    public void Joint_configuration_decides_only_what_both_halves_decide() =>
+        Check.One(_many, Prop.ForAll<byte[], bool?[]>((values, votes) =>
+        {
+            var config = GroupConfig.From(new Protocol.Eraftpb.ConfState { Voters = { 1, 2, 3 }, VotersOutgoing = { 3, 4, 5, 6 } });
+            ulong Value(ulong id) => (int)id < values.Length ? values[id] : 0UL;
+            bool? Vote(ulong id) => (int)id < votes.Length ? votes[id] : null;
+            var halves = new[] { Quorum.Count(config.Voters, Vote), Quorum.Count(config.Outgoing, Vote) };
+            var outcome = halves.Contains(VoteOutcome.Lost) ? VoteOutcome.Lost
+                : halves.Contains(VoteOutcome.Pending) ? VoteOutcome.Pending : VoteOutcome.Won;
+            return config.Reached(Value) == Math.Min(Quorum.Reached(config.Voters, Value), Quorum.Reached(config.Outgoing, Value))
+                && config.Count(Vote) == outcome;
+        }));
 }

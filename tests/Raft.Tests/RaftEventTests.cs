@@ -40,7 +40,8 @@ public class RaftEventTests
             group.PassElectionTimeout();
             Step(group, VoteRequest(from: 3, to: 2, term: 6));
         },
-        [(RaftEventKind.VoteRefused, "the candidate's log is behind")] = group => Step(group, VoteRequest(from: 3, to: 2, term: 6, lastIndex: 4)),
+        [(RaftEventKind.VoteRefused, "the candidate's log is behind")] = group =>
+            Step(group, VoteRequest(from: 3, to: 2, term: 6, lastIndex: 4)),
         [(RaftEventKind.VoteRefused, "the candidate has a lower priority")] = group => Step(group, VoteRequest(from: 3, to: 1, term: 6)),
         [(RaftEventKind.MessageIgnored, "the message is of an earlier term")] = group =>
             Step(group, Append(from: 3, to: 2, term: 4, previous: 5, previousTerm: 4)),
@@ -174,7 +175,8 @@ public class RaftEventTests
         var message = Append(from: 2, to: 1, term: 9, previous: 5, previousTerm: 5);
         Step(group, message);
         Assert.Equal(
-            new RaftEvent(RaftEventKind.SteppedDown, "another peer has a higher term", new SoftState(1, RaftRole.Leader, 6), 2, message), events[^1]);
+            new RaftEvent(RaftEventKind.SteppedDown, "another peer has a higher term", new SoftState(1, RaftRole.Leader, 6), 2, message),
+            events[^1]);
     }
 
     [Fact]

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
-/// The peers of one group and the messages between them. The test advances the time and delivers the messages. Every group begins at index 5
-/// of term 5.
+/// The peers of one group and the messages between them. The test advances the time and delivers the messages. Every group begins at index
+/// 5 of term 5.
 /// </summary>
 internal sealed class TestGroup
 {
@@ -15,7 +15,8 @@ internal sealed class TestGroup
 
     /// <param name="withoutData">The members that have no data yet.</param>
     public TestGroup(
-        int voters, Func<RaftConfig, RaftConfig>? configure = null, IEnumerable<ulong>? learners = null, IEnumerable<ulong>? withoutData = null)
+        int voters, Func<RaftConfig, RaftConfig>? configure = null, IEnumerable<ulong>? learners = null,
+        IEnumerable<ulong>? withoutData = null)
     {
         Configure = configure ?? (c => c);
         var confState = new ConfState { Voters = { Enumerable.Range(1, voters).Select(i => (ulong)i) }, Learners = { learners ?? [] } };

@@ -3,8 +3,9 @@ using System.Diagnostics;
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// Runs a decoder on randomly damaged inputs, for one second or for TKV_FUZZ_SECONDS. TKV_SEED selects other random numbers. The test fails if the
-/// decoder throws an exception, or allocates far more memory than the input has bytes. The caller catches the exceptions that the decoder documents.
+/// Runs a decoder on randomly damaged inputs, for one second or for TKV_FUZZ_SECONDS. TKV_SEED selects other random numbers. The test fails
+/// if the decoder throws an exception, or allocates far more memory than the input has bytes. The caller catches the exceptions that the
+/// decoder documents.
 /// </summary>
 internal static class Fuzz
 {

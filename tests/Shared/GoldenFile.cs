@@ -4,8 +4,8 @@ using System.Text;
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// A text file of commands and their expected output. Each block has a command, a line <c>----</c>, and the output. With <c>TKV_REWRITE=1</c>, the
-/// tests write the actual output into the files; review the difference before you commit it.
+/// A text file of commands and their expected output. Each block has a command, a line <c>----</c>, and the output. With
+/// <c>TKV_REWRITE=1</c>, the tests write the actual output into the files; review the difference before you commit it.
 /// </summary>
 internal sealed class GoldenFile
 {

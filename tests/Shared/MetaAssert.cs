@@ -34,7 +34,8 @@ internal static class MetaAssert
             {
                 SnapshotBounds[] all =
                 [
-                    MetaModel.Bounds(0, max), MetaModel.Bounds(max - 2, long.MaxValue), MetaModel.Bounds(0, max, 2), MetaModel.Bounds(0, max, 0, 1),
+                    MetaModel.Bounds(0, max), MetaModel.Bounds(max - 2, long.MaxValue), MetaModel.Bounds(0, max, 2),
+                    MetaModel.Bounds(0, max, 0, 1),
                 ];
                 foreach (var bounds in all)
                 {

@@ -6,7 +6,9 @@ using Command = TiKvActors.Protocol.MetaCommand.Types;
 
 namespace TiKvActors.Tests.Shared;
 
-/// <summary>A step of a random history. Positions are relative to the events that were accepted before, so that many appends are valid.</summary>
+/// <summary>
+/// A step of a random history. Positions are relative to the events that were accepted before, so that many appends are valid.
+/// </summary>
 /// <param name="Kind">The kind of command, see <see cref="MetaModel.ToCommand"/>.</param>
 /// <param name="A">A position, count or time, depending on the kind.</param>
 internal sealed record MetaStep(int Kind, int Id, int A, int B, int Writer)

@@ -4,8 +4,8 @@ using TiKvActors.Raft;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// The two engines of a peer. A write to the journal is durable once it is synced; the one in flight at a crash may survive or not. The data engine
-/// is synced only now and then. A crash takes it back to the last sync or to any state since then.
+/// The two engines of a peer. A write to the journal is durable once it is synced; the one in flight at a crash may survive or not. The
+/// data engine is synced only now and then. A crash takes it back to the last sync or to any state since then.
 /// </summary>
 internal sealed class Disk
 {
@@ -19,7 +19,9 @@ internal sealed class Disk
     /// <summary>Called when entries are durable. It is not called for entries that a crash lost together with their write.</summary>
     public Action<IReadOnlyList<Entry>>? Written { get; set; }
 
-    /// <param name="initial">The state that the bootstrap wrote to both engines, or null for a peer that waits for its first snapshot.</param>
+    /// <param name="initial">
+    /// The state that the bootstrap wrote to both engines, or null for a peer that waits for its first snapshot.
+    /// </param>
     public Disk(StateMachine? initial)
     {
         _states = [initial ?? StateMachine.Empty];

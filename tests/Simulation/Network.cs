@@ -2,7 +2,9 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Simulation;
 
-/// <summary>The network between the peers. Drops, duplicates, delays and reorders messages; links can be cut in one direction or in both.</summary>
+/// <summary>
+/// The network between the peers. Drops, duplicates, delays and reorders messages; links can be cut in one direction or in both.
+/// </summary>
 internal sealed class Network(World world, SimProfile profile, TimeSpan electionTimeout)
 {
     private readonly HashSet<(ulong From, ulong To)> _cut = [];
@@ -14,7 +16,9 @@ internal sealed class Network(World world, SimProfile profile, TimeSpan election
 
     public void Heal() => _cut.Clear();
 
-    /// <summary>If set, delays the next MsgTimeoutNow, which makes its receiver campaign, and runs an action right before the delivery.</summary>
+    /// <summary>
+    /// If set, delays the next MsgTimeoutNow, which makes its receiver campaign, and runs an action right before the delivery.
+    /// </summary>
     public (TimeSpan Delay, Action Before)? LateOffer { get; set; }
 
     public TimeSpan Latency() => world.Between(electionTimeout / 1000, _slowest);

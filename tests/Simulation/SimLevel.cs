@@ -4,8 +4,8 @@ using TiKvActors.Simulation.Timestamps;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, or the timestamp oracle. The same seed means a
-/// different run on each level.
+/// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, or the timestamp oracle. The same seed
+/// means a different run on each level.
 /// </summary>
 internal sealed record SimLevel(
     string Name, int DefaultSteps, IReadOnlyList<string> Profiles, IReadOnlyList<string> Probes,
@@ -18,7 +18,8 @@ internal sealed record SimLevel(
         new(
             "merges", StoreSimulation.DefaultSteps, [.. StoreProfile.Merges.Select(p => p.Name)], StoreProbes.OfMerges,
             StoreSimulation.RunWithMerges),
-        new("timestamps", TimestampSimulation.DefaultSteps, TimestampSimulation.Profiles, TimestampSimulation.Probes, TimestampSimulation.Run),
+        new("timestamps", TimestampSimulation.DefaultSteps, TimestampSimulation.Profiles, TimestampSimulation.Probes,
+            TimestampSimulation.Run),
     ];
 
     public SimResult Run(int seed, string? profile, int steps, TextWriter? trace)

@@ -12,7 +12,9 @@ internal sealed partial class SimNode
     private readonly List<(ulong Index, Operation Operation)> _readable = [];
     private bool _isApplying;
 
-    /// <summary>Incremented when a snapshot replaces the state that entries are applied to. Results of earlier generations are ignored.</summary>
+    /// <summary>
+    /// Incremented when a snapshot replaces the state that entries are applied to. Results of earlier generations are ignored.
+    /// </summary>
     private int _applierGeneration;
 
     private ulong _lastReadId;

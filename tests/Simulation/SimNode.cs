@@ -36,7 +36,8 @@ internal sealed partial class SimNode
     {
         (_cluster, _world, Id, Disk) = (cluster, cluster.World, id, disk);
         disk.Written = entries => cluster.Checker.ObserveEntries(this, entries);
-        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to show bugs.
+        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to
+        // show bugs.
         var spread = 1 / (1 - cluster.Settings.ClockDriftBound) - 1;
         _clockRate = 1 + spread * _world.Pick([0.0, 0.999, _world.Random.NextDouble()]);
     }
@@ -106,7 +107,8 @@ internal sealed partial class SimNode
 
     /// <summary>Stops the process until <see cref="Resume"/>. Its clock goes on, and inputs wait.</summary>
     /// <param name="midStep">
-    /// Whether the pause comes in the middle of a step: the peer handles one more input, but the output of that step leaves only after the pause.
+    /// Whether the pause comes in the middle of a step: the peer handles one more input, but the output of that step leaves only after
+    /// the pause.
     /// </param>
     public void Pause(TimeSpan length, bool midStep)
     {
@@ -177,8 +179,8 @@ internal sealed partial class SimNode
     }
 
     /// <summary>
-    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the process is paused, but not after a
-    /// crash.
+    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the process is paused, but not
+    /// after a crash.
     /// </summary>
     private void Later(TimeSpan delay, Action action)
     {
@@ -230,6 +232,8 @@ internal sealed partial class SimNode
         });
     }
 
-    /// <summary>The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or zero.</summary>
+    /// <summary>
+    /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or zero.
+    /// </summary>
     private TimeSpan DepartsIn => _outputsHeldUntil > _world.Now ? _outputsHeldUntil - _world.Now : TimeSpan.Zero;
 }

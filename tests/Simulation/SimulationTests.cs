@@ -8,8 +8,8 @@ namespace TiKvActors.Simulation;
 public class SimulationTests
 {
     /// <summary>
-    /// Leaves the CPU to tests with real deadlines. The process can't be started with a low priority: on a busy machine it would then miss the
-    /// test runner's deadline for connecting. On Linux each thread has its own priority, and new threads inherit it.
+    /// Leaves the CPU to tests with real deadlines. The process can't be started with a low priority: on a busy machine it would then miss
+    /// the test runner's deadline for connecting. On Linux each thread has its own priority, and new threads inherit it.
     /// </summary>
     public SimulationTests()
     {
@@ -79,14 +79,16 @@ public class SimulationTests
     }
 
     /// <summary>
-    /// The mutations are tested by hand, with the script tests/Simulation/mutate. It stops at the first mutation that no longer matches the sources,
-    /// so this test checks them all.
+    /// The mutations are tested by hand, with the script tests/Simulation/mutate. It stops at the first mutation that no longer matches the
+    /// sources, so this test checks them all.
     /// </summary>
     [Fact]
     public void Every_mutation_matches_the_sources()
     {
-        var root = typeof(SimulationTests).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>().Single(a => a.Key == "RepositoryRoot").Value!;
-        var blocks = File.ReadAllText(Path.Combine(root, "tests/Simulation/mutations.txt")).Split("\n\n").Where(b => b.StartsWith("name: ")).ToList();
+        var root = typeof(SimulationTests).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(a => a.Key == "RepositoryRoot").Value!;
+        var blocks = File.ReadAllText(Path.Combine(root, "tests/Simulation/mutations.txt")).Split("\n\n")
+            .Where(b => b.StartsWith("name: ")).ToList();
         Assert.NotEmpty(blocks);
         foreach (var block in blocks)
         {

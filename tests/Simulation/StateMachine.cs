@@ -4,7 +4,9 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Simulation;
 
-/// <summary>The applied state of a replica: registers, configuration, applied index, and a hash of all applied entries. Immutable.</summary>
+/// <summary>
+/// The applied state of a replica: registers, configuration, applied index, and a hash of all applied entries. Immutable.
+/// </summary>
 internal sealed record StateMachine(ulong Applied, ulong AppliedTerm, ulong Hash, long[] Registers, ConfState ConfState)
 {
     public const int RegisterCount = 3;

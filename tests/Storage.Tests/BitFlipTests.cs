@@ -7,8 +7,8 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Flips a bit in a file of a store. Then the store must refuse to open and name the file, or a read of the damaged data must throw, or all data must
-/// be unchanged. The environment variable <c>TKV_FLIPS</c> sets the number of flips.
+/// Flips a bit in a file of a store. Then the store must refuse to open and name the file, or a read of the damaged data must throw, or all
+/// data must be unchanged. The environment variable <c>TKV_FLIPS</c> sets the number of flips.
 /// </summary>
 public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDisposable
 {
@@ -91,7 +91,8 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             var file = Path.Combine(_copy.Directory, name);
             var kept = File.ReadAllBytes(file);
             File.Delete(file);
-            // The files were copied from a running store, so a table file may already be obsolete or not be in use yet. The store opens without it.
+            // The files were copied from a running store, so a table file may already be obsolete or not be in use yet. The store opens
+            // without it.
             if (Record.Exception(() => _copy.Reopen()) is not { } exception)
             {
                 Assert.Equal("equal", Outcome($"{file} is gone"));

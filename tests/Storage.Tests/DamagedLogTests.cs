@@ -169,8 +169,8 @@ public sealed class DamagedLogTests : IDisposable
     }
 
     /// <summary>
-    /// The power fails just after RocksDB has begun a new log, and the new log reaches the disk before the end of the old one. With the writes
-    /// of the new log, the applied index would cover rows that are missing.
+    /// The power fails just after RocksDB has begun a new log, and the new log reaches the disk before the end of the old one. With the
+    /// writes of the new log, the applied index would cover rows that are missing.
     /// </summary>
     [Theory]
     [InlineData("nothing")]
@@ -262,7 +262,9 @@ public sealed class DamagedLogTests : IDisposable
         return applied;
     }
 
-    /// <summary>Leaves the copy as it was before the first flush had ended: indexes 1 to 6 are in the older log, 7 to 10 in the newer.</summary>
+    /// <summary>
+    /// Leaves the copy as it was before the first flush had ended: indexes 1 to 6 are in the older log, 7 to 10 in the newer.
+    /// </summary>
     private (string OlderLog, long BytesAtIndex5) CopyWithTwoLogs()
     {
         const int BufferBytes = 1 << 20;

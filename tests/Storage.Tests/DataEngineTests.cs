@@ -199,7 +199,9 @@ public sealed class DataEngineTests : IDisposable
             Assert.Equal("1"u8.ToArray(), snapshot.Get(ColumnFamily.Default, "a"u8));
     }
 
-    /// <summary>RocksDB opens only some of the files at first. A read from memory would find no value for keys in the other files.</summary>
+    /// <summary>
+    /// RocksDB opens only some of the files at first. A read from memory would find no value for keys in the other files.
+    /// </summary>
     [Fact]
     public void Memory_only_snapshot_refuses_keys_in_files_that_are_not_open()
     {

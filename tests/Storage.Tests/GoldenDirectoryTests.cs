@@ -14,8 +14,8 @@ namespace TiKvActors.Storage.Tests;
 /// <summary>
 /// Opens directories that released versions have written. Every later version must be able to open them. They were written once, with
 /// <code>TKV_WRITE_GOLDEN=1 dotnet test tests/Storage.Tests --filter GoldenDirectoryTests</code>
-/// into the test's output folder, and then copied to this project. <see cref="GoldenDirectory"/> describes all of them except golden/v1. Never replace
-/// a directory: add a new one for each new format.
+/// into the test's output folder, and then copied to this project. <see cref="GoldenDirectory"/> describes all of them except golden/v1.
+/// Never replace a directory: add a new one for each new format.
 /// </summary>
 public class GoldenDirectoryTests
 {
@@ -52,12 +52,14 @@ public class GoldenDirectoryTests
         Assert.Equal([3L, 4L, 5L], events.Select(e => e.SequenceNr));
         Assert.All(events, e =>
         {
-            Assert.Equal((1000, "jRA", "", Writer.ToString(), 1_700_000_000L), (e.SerializerId, e.SerializerManifest, e.EventManifest, e.WriterGuid, e.Timestamp));
+            Assert.Equal((1000, "jRA", "", Writer.ToString(), 1_700_000_000L),
+                (e.SerializerId, e.SerializerManifest, e.EventManifest, e.WriterGuid, e.Timestamp));
             Assert.Equal(Advanced(e.SequenceNr), RaftAdvanced.Parser.ParseFrom(e.Payload.Span));
         });
         var truncated = engines.Journal.ReadSnapshot(Peer, 0, long.MaxValue, _ => true);
         Assert.NotNull(truncated);
-        Assert.Equal((2L, 1000, "jRT", 638_000_000_000_000_000L), (truncated.Value.SequenceNr, truncated.Value.SerializerId, truncated.Value.SerializerManifest, truncated.Value.Timestamp));
+        Assert.Equal((2L, 1000, "jRT", 638_000_000_000_000_000L),
+            (truncated.Value.SequenceNr, truncated.Value.SerializerId, truncated.Value.SerializerManifest, truncated.Value.Timestamp));
         Assert.Equal(Truncated(), RaftTruncated.Parser.ParseFrom(truncated.Value.Payload.Span));
     }
 
@@ -79,10 +81,12 @@ public class GoldenDirectoryTests
         TestStore.CopyFolder(golden, store.Directory);
         var engines = store.Reopen();
         Assert.Equal((GoldenDirectory.Ident(mode), kind), (engines.Ident, engines.KeyKind));
-        Assert.Equal(GoldenDirectory.StoresFile, PlacementSnapshot.Parser.ParseFrom(await File.ReadAllBytesAsync(Path.Combine(store.Directory, "stores"))));
+        Assert.Equal(GoldenDirectory.StoresFile,
+            PlacementSnapshot.Parser.ParseFrom(await File.ReadAllBytesAsync(Path.Combine(store.Directory, "stores"))));
 
         Assert.Equal(GoldenDirectory.Regions, engines.Data.ReadRegionStates());
-        Assert.Equal(new ulong?[] { 9, 6, 6, null }, GoldenDirectory.Regions.Select(r => engines.Data.ReadApplyState(r.Region.Id)?.AppliedIndex));
+        Assert.Equal(
+            new ulong?[] { 9, 6, 6, null }, GoldenDirectory.Regions.Select(r => engines.Data.ReadApplyState(r.Region.Id)?.AppliedIndex));
         Assert.Equal(GoldenDirectory.Applying, engines.Data.ReadApplyingSnapshot(4));
         RowsAreThere(engines.Data, mode, 2);
         RowsAreThere(engines.Data, mode, 6);
@@ -116,7 +120,8 @@ public class GoldenDirectoryTests
         var third = RawValue.Decode(mode, TestStore.Bytes("c"), snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c")));
         Assert.Equal("third", System.Text.Encoding.UTF8.GetString(third.UserValue));
         Assert.Equal(mode == APIVersion.V1 ? 0 : GoldenDirectory.FarAway, third.ExpiresAt);
-        Assert.Equal(mode == APIVersion.V1 ? "7468697264" : "746869726400000000EE6B2800", Convert.ToHexString(snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c"))!));
+        Assert.Equal(mode == APIVersion.V1 ? "7468697264" : "746869726400000000EE6B2800",
+            Convert.ToHexString(snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c"))!));
     }
 
     private static void LogIsThere(JournalEngine journal, APIVersion mode)
@@ -124,9 +129,11 @@ public class GoldenDirectoryTests
         var events = journal.ReadEvents("region/2/3", 1, long.MaxValue, long.MaxValue);
         Assert.Equal([2L, 3L, 4L], events.Select(e => e.SequenceNr));
         Assert.Equal(GoldenDirectory.Log(mode), events.Select(e => RaftAdvanced.Parser.ParseFrom(e.Payload.Span)));
-        var last = Protocol.Commands.RaftCommandCodec.Decode(RaftAdvanced.Parser.ParseFrom(events[^1].Payload.Span).Entries.Single().Data.Span);
+        var last = Protocol.Commands.RaftCommandCodec.Decode(
+            RaftAdvanced.Parser.ParseFrom(events[^1].Payload.Span).Entries.Single().Data.Span);
         Assert.Equal("last", last.Requests.Single().Put.Key.ToStringUtf8());
-        Assert.Equal(GoldenDirectory.Truncated, RaftTruncated.Parser.ParseFrom(journal.ReadSnapshot("region/2/3", 0, long.MaxValue, _ => true)!.Value.Payload.Span));
+        Assert.Equal(GoldenDirectory.Truncated,
+            RaftTruncated.Parser.ParseFrom(journal.ReadSnapshot("region/2/3", 0, long.MaxValue, _ => true)!.Value.Payload.Span));
         Assert.Single(journal.ReadEvents("region/4/5", 1, long.MaxValue, long.MaxValue));
         Assert.Single(journal.ReadEvents("region/6/7", 1, long.MaxValue, long.MaxValue));
     }
@@ -138,10 +145,13 @@ public class GoldenDirectoryTests
         var events = StorageExtension.Get(system).ReadEvents(GoldenDirectory.PdId, 1, long.MaxValue, long.MaxValue);
         Assert.Equal(GoldenDirectory.PdEvents(mode, kind), events.Select(e => e.Event));
         var stored = store.Engines.Journal.ReadEvents(GoldenDirectory.PdId, 1, long.MaxValue, long.MaxValue);
-        string[] manifests = ["dCI", "dIW", "dST", "dCB", "dRT", "dST", "dIW", .. kind == KeyKind.Unknown ? Array.Empty<string>() : ["dKK"]];
+        string[] manifests =
+            ["dCI", "dIW", "dST", "dCB", "dRT", "dST", "dIW", .. kind == KeyKind.Unknown ? Array.Empty<string>() : ["dKK"]];
         Assert.Equal(manifests, stored.Select(e => e.SerializerManifest));
-        var load = new Akka.Persistence.LoadSnapshot(GoldenDirectory.PdId, Akka.Persistence.SnapshotSelectionCriteria.Latest, long.MaxValue);
-        var snapshot = await Akka.Persistence.Persistence.Instance.Apply(system).SnapshotStoreFor("").Ask<Akka.Persistence.LoadSnapshotResult>(load, StorePlugins.Patience);
+        var load = new Akka.Persistence.LoadSnapshot(
+            GoldenDirectory.PdId, Akka.Persistence.SnapshotSelectionCriteria.Latest, long.MaxValue);
+        var snapshot = await Akka.Persistence.Persistence.Instance.Apply(system).SnapshotStoreFor("")
+            .Ask<Akka.Persistence.LoadSnapshotResult>(load, StorePlugins.Patience);
         Assert.Equal(2, snapshot.Snapshot.Metadata.SequenceNr);
         Assert.Equal(GoldenDirectory.PdSnapshot(mode), snapshot.Snapshot.Snapshot);
         await system.Terminate().WaitAsync(StorePlugins.Patience);
@@ -155,7 +165,8 @@ public class GoldenDirectoryTests
         using (var batch = engines.Data.NewBatch())
         {
             for (var i = 0; i < 100; i++)
-                batch.Put(ColumnFamily.Default, Key(i), RawValue.Encode(APIVersion.V2, TestStore.Bytes($"value {i}"), i % 2 == 0 ? 0ul : 4_000_000_000));
+                batch.Put(ColumnFamily.Default, Key(i),
+                    RawValue.Encode(APIVersion.V2, TestStore.Bytes($"value {i}"), i % 2 == 0 ? 0ul : 4_000_000_000));
             batch.Put(ColumnFamily.Lock, "lock"u8, "P"u8);
             batch.PutRegionState(Region());
             engines.Data.Write(batch);
@@ -169,10 +180,12 @@ public class GoldenDirectoryTests
         }
         for (var n = 1L; n <= 5; n++)
         {
-            await engines.Journal.AppendAsync(Peer, [(n, JournalRecords.Encode(new StoredEvent(n, 1000, "jRA", "", Writer.ToString(), 1_700_000_000, Advanced(n).ToByteArray())))]);
+            await engines.Journal.AppendAsync(Peer, [(n,
+                JournalRecords.Encode(new StoredEvent(n, 1000, "jRA", "", Writer.ToString(), 1_700_000_000, Advanced(n).ToByteArray())))]);
             if (n != 2)
                 continue;
-            await engines.Journal.SaveSnapshotAsync(Peer, 2, JournalRecords.Encode(new StoredSnapshot(2, 1000, "jRT", 638_000_000_000_000_000, Truncated().ToByteArray())));
+            await engines.Journal.SaveSnapshotAsync(
+                Peer, 2, JournalRecords.Encode(new StoredSnapshot(2, 1000, "jRT", 638_000_000_000_000_000, Truncated().ToByteArray())));
             await engines.Journal.DeleteEventsToAsync(Peer, 2);
         }
         store.Close();

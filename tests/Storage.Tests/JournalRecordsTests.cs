@@ -11,7 +11,8 @@ public class JournalRecordsTests
     [InlineData(1000, "manifest", "adapter", "3f2504e0-4f89-11d3-9a0c-0305e82c3301", 1_700_000_000_000, 300)]
     [InlineData(-1, "m", "", "", long.MaxValue, 5)]
     [InlineData(16_384, "m", "", "", -1, 5)]
-    public void Event_is_decoded_as_it_was_encoded(int serializerId, string manifest, string adapter, string writer, long timestamp, int payload)
+    public void Event_is_decoded_as_it_was_encoded(
+        int serializerId, string manifest, string adapter, string writer, long timestamp, int payload)
     {
         var stored = new StoredEvent(42, serializerId, manifest, adapter, writer, timestamp, default);
         var bytes = Enumerable.Range(0, payload).Select(i => (byte)i).ToArray();

@@ -9,7 +9,9 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Storage.Tests;
 
-/// <summary>Tests the journal and the snapshot store with real persistent actors, also after the actor system or the engines were restarted.</summary>
+/// <summary>
+/// Tests the journal and the snapshot store with real persistent actors, also after the actor system or the engines were restarted.
+/// </summary>
 public sealed class PersistenceTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
@@ -291,8 +293,8 @@ public sealed class PersistenceTests : IDisposable
             Command<Truncate>(truncate =>
             {
                 (_waiting, _deleteTo) = (Sender, truncate.DeleteTo);
-                // Set the snapshot's number here. Eventsourced.SaveSnapshot would use the actor's last number, and recovery would skip the events
-                // that are still in the log.
+                // Set the snapshot's number here. Eventsourced.SaveSnapshot would use the actor's last number, and recovery would skip the
+                // events that are still in the log.
                 var metadata = new Akka.Persistence.SnapshotMetadata(
                     PersistenceId, truncate.DeleteTo > 0 ? truncate.DeleteTo : LastSequenceNr, DateTime.UtcNow);
                 SnapshotStore.Tell(new SaveSnapshot(

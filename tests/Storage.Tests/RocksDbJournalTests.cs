@@ -36,7 +36,8 @@ public sealed class RocksDbJournalTests : JournalPluginTests
     public async Task An_event_that_cannot_be_serialized_is_rejected_and_the_others_of_its_batch_are_stored()
     {
         var (actor, received) = Listener.Start(System);
-        Journal.Tell(new WriteMessages([Single(1, Event("1"), actor), Single(2, new Entry(), actor), Single(3, Event("3"), actor)], actor, 1));
+        Journal.Tell(
+            new WriteMessages([Single(1, Event("1"), actor), Single(2, new Entry(), actor), Single(3, Event("3"), actor)], actor, 1));
         var answers = await Answers(received, 4);
         Assert.IsType<WriteMessagesSuccessful>(answers[0]);
         Assert.Equal(1, Assert.IsType<WriteMessageSuccess>(answers[1]).Persistent.SequenceNr);
@@ -60,7 +61,8 @@ public sealed class RocksDbJournalTests : JournalPluginTests
     [Fact]
     public async Task Unreadable_payload_fails_the_recovery_with_the_reason()
     {
-        await Store.Engines.Journal.AppendAsync(Id, [(1, Storage.Journal.JournalRecords.Encode(new Storage.Journal.StoredEvent(1, 1000, "xXX", "", Writer, 0, Array.Empty<byte>())))]);
+        await Store.Engines.Journal.AppendAsync(Id, [(1,
+            Storage.Journal.JournalRecords.Encode(new Storage.Journal.StoredEvent(1, 1000, "xXX", "", Writer, 0, Array.Empty<byte>())))]);
         await HoldsAlsoAfterReopening(async () =>
         {
             var (actor, received) = Listener.Start(System);

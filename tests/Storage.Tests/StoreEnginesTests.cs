@@ -33,7 +33,8 @@ public sealed class StoreEnginesTests : IDisposable
             return;
         _store.Reopen();
         const UnixFileMode mode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
-        var directories = new[] { _store.Engines.Directory, Path.Combine(_store.Directory, "data"), Path.Combine(_store.Directory, "raft") };
+        var directories =
+            new[] { _store.Engines.Directory, Path.Combine(_store.Directory, "data"), Path.Combine(_store.Directory, "raft") };
         foreach (var directory in directories)
             Assert.Equal(mode, File.GetUnixFileMode(directory));
 
@@ -47,7 +48,8 @@ public sealed class StoreEnginesTests : IDisposable
     [InlineData(78, null, null, "cluster 77", "cluster 78")]
     [InlineData(null, 4, null, "store 3", "store 4")]
     [InlineData(null, null, APIVersion.V1Ttl, "API mode v2", "API mode v1ttl")]
-    public void Directory_with_another_identity_is_refused_with_both_values(int? cluster, int? store, APIVersion? api, string found, string expected)
+    public void Directory_with_another_identity_is_refused_with_both_values(
+        int? cluster, int? store, APIVersion? api, string found, string expected)
     {
         _store.Reopen().SetIdent(Ident());
         _store.Close();
@@ -162,7 +164,8 @@ public sealed class StoreEnginesTests : IDisposable
     {
         var cause = new IOException("No space left on device : '/pid'");
         var error = Assert.Throws<StorageException>(() => DiskErrors.TranslateErrors<int>(_store.Directory, () => throw cause));
-        Assert.Matches($@"^the disk of {_store.Directory} \(/.*\) is full: \d+ bytes free, .*Free some space, then start again$", error.Message);
+        Assert.Matches(
+            $@"^the disk of {_store.Directory} \(/.*\) is full: \d+ bytes free, .*Free some space, then start again$", error.Message);
         Assert.Same(cause, error.InnerException);
     }
 

@@ -8,8 +8,8 @@ using PessimisticAction = TiKvActors.Protocol.Kvrpcpb.PrewriteRequest.Types.Pess
 namespace TiKvActors.Transactions.Tests;
 
 /// <summary>
-/// Tests random histories. Clients commit in every way that TiKV offers, their steps interleave, and some clients disappear. Any request may be
-/// repeated later. Other clients find the locks and resolve them as TiKV's clients do. A failure names its seed.
+/// Tests random histories. Clients commit in every way that TiKV offers, their steps interleave, and some clients disappear. Any request
+/// may be repeated later. Other clients find the locks and resolve them as TiKV's clients do. A failure names its seed.
 /// </summary>
 public class RandomHistoryTests
 {
@@ -33,7 +33,9 @@ public class RandomHistoryTests
     {
         public bool IsAsync => Way == Way.Async || (Way == Way.Pessimistic && (Traits & 1) == 0);
 
-        /// <summary>Returns whether a pessimistic transaction locks the key before it prewrites it. It always locks its first key.</summary>
+        /// <summary>
+        /// Returns whether a pessimistic transaction locks the key before it prewrites it. It always locks its first key.
+        /// </summary>
         public bool Locks(ByteString key) => key.Equals(Keys[0]) || (Traits >> (key[0] - 'a' + 1) & 1) == 0;
 
         public Op OpOf(ByteString key) => (Traits >> (2 * (key[0] - 'a') + 5) & 3) switch { 0 => Op.Del, 1 => Op.Lock, _ => Op.Put };
@@ -199,7 +201,8 @@ public class RandomHistoryTests
             var isDecided = txn.CommittedAt != 0;
             if (!isDecided && txn.NextCommitTs == 0)
             {
-                // Skips the timestamp after the highest read: another transaction may have committed there, on a key that this one has not locked.
+                // Skips the timestamp after the highest read: another transaction may have committed there,
+                // on a key that this one has not locked.
                 txn.NextCommitTs = _lastTs += 2;
                 return;
             }

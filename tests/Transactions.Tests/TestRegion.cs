@@ -34,7 +34,8 @@ internal sealed class TestRegion
     public MvccReader Read(KnownLocks? locks = null) => new(new DataStateSnapshot(State)) { KnownWrites = _known, KnownLocks = locks };
 
     /// <summary>Scans the whole region. The scan skips ranges in which earlier scans have found no values.</summary>
-    public SnapshotScanner Scan(ReadView view) => new(new DataStateSnapshot(State), view, [], [], cleared: _cleared, appliedIndex: _applied);
+    public SnapshotScanner Scan(ReadView view) =>
+        new(new DataStateSnapshot(State), view, [], [], cleared: _cleared, appliedIndex: _applied);
 
     /// <param name="maxSteps">The number of steps after which the store crashes.</param>
     /// <returns>The last decision (a response, or that the request waits for a lock), or the reason why the request was refused.</returns>
@@ -58,8 +59,8 @@ internal sealed class TestRegion
     }
 
     /// <summary>
-    /// Decides the command twice, as happens to a request that waits for a lock: the first decision must not change the second. The writes must
-    /// be the same whether the locks are known or have to be read.
+    /// Decides the command twice, as happens to a request that waits for a lock: the first decision must not change the second. The writes
+    /// must be the same whether the locks are known or have to be read.
     /// </summary>
     private TxnDecision Decide(TxnCommand command)
     {

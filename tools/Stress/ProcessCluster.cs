@@ -10,7 +10,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Stress;
 
 /// <summary>
-/// A cluster for tests with faults: each store runs in its own process, on free ports, with its data in a directory that the caller chooses.
+/// A cluster for tests with faults: each store runs in its own process, on free ports, with its data in a directory that the
+/// caller chooses.
 /// </summary>
 internal sealed class ProcessCluster : IAsyncDisposable
 {
@@ -73,7 +74,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <summary>Waits until a linearizable read of every region succeeds.</summary>
     public async Task ServesAsync(CancellationToken cancellation)
     {
-        await using var client = await ConnectAsync(new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
+        await using var client = await ConnectAsync(
+            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
         await client.Raw.ChecksumAsync(default, default, cancellation);
     }
 
@@ -81,13 +83,14 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public Task HealAsync() => Task.WhenAll(_nodes.Select(n => n.IsPaused ? n.ResumeAsync() : n.StartAsync()));
 
     /// <summary>
-    /// Waits until PD and the stores agree: the regions cover all keys, each region has replicas on the stores that PD names and on no others, and its
-    /// replicas have the same bytes at the same applied index.
+    /// Waits until PD and the stores agree: the regions cover all keys, each region has replicas on the stores that PD names and on no
+    /// others, and its replicas have the same bytes at the same applied index.
     /// </summary>
     /// <returns>Null if they agree. Otherwise what differs after a minute.</returns>
     public async Task<string?> DifferenceOfReplicasAsync(CancellationToken cancellation)
     {
-        await using var client = await ConnectAsync(new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
+        await using var client = await ConnectAsync(
+            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
         var watch = Stopwatch.StartNew();
         while (await FindDifferenceAsync(client.Admin, cancellation) is { } difference)
         {
@@ -103,9 +106,12 @@ internal sealed class ProcessCluster : IAsyncDisposable
     {
         var checksums = await Task.WhenAll(_nodes.Select(n => n.AskAsync("checksums")));
         // REGION@APPLIED-INDEX=CHECKSUM/KEYS of each replica.
-        var replicas = _nodes.Zip(checksums, (n, sums) => sums.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(sum => (n.Number, Sum: sum)))
-            .SelectMany(r => r).ToLookup(r => ulong.Parse(r.Sum.AsSpan(0, r.Sum.IndexOf('@', StringComparison.Ordinal)), CultureInfo.InvariantCulture));
-        var stores = (await admin.ListStoresAsync(cancellation)).ToDictionary(s => s.Id, s => _nodes.First(n => n.StoreAddress == s.Address).Number);
+        var replicas =
+            _nodes.Zip(checksums, (n, sums) => sums.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(sum => (n.Number, Sum: sum)))
+                .SelectMany(r => r)
+                .ToLookup(r => ulong.Parse(r.Sum.AsSpan(0, r.Sum.IndexOf('@', StringComparison.Ordinal)), CultureInfo.InvariantCulture));
+        var stores = (await admin.ListStoresAsync(cancellation))
+            .ToDictionary(s => s.Id, s => _nodes.First(n => n.StoreAddress == s.Address).Number);
         var regions = (await admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
         var end = ByteString.Empty;
         foreach (var region in regions)
@@ -114,8 +120,10 @@ internal sealed class ProcessCluster : IAsyncDisposable
                 return $"region {region.Id} does not begin where the previous one ends, or does not end where the next one begins";
             end = region.EndKey;
             var found = replicas[region.Id].ToList();
-            if (!found.Select(r => r.Number).SequenceEqual(region.Peers.Select(p => stores[p.StoreId]).Order()) || found.DistinctBy(r => r.Sum).Count() != 1)
-                return $"region {region.Id} should be equal on stores {string.Join(", ", region.Peers.Select(p => stores[p.StoreId]).Order())}, but there is "
+            if (!found.Select(r => r.Number).SequenceEqual(region.Peers.Select(p => stores[p.StoreId]).Order())
+                || found.DistinctBy(r => r.Sum).Count() != 1)
+                return $"region {region.Id} should be equal on stores "
+                    + $"{string.Join(", ", region.Peers.Select(p => stores[p.StoreId]).Order())}, but there is "
                     + string.Join("; ", found.Select(r => $"{r.Sum} on store {r.Number}"));
         }
 

@@ -10,7 +10,8 @@ namespace TiKvActors.Actors.Dispatchers;
 /// (<c>fork-join-executor</c>) keep looking for work, which costs more than the work itself if several nodes share a machine
 /// (bench/README.md).
 /// </summary>
-public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites) : ExecutorServiceConfigurator(config, prerequisites)
+public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
+    : ExecutorServiceConfigurator(config, prerequisites)
 {
     public override ExecutorService Produce(string id) => new Executor(id, Config.ReadInt("threads"));
 

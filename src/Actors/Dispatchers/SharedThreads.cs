@@ -7,12 +7,14 @@ using Akka.Dispatch;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// The threads that several dispatchers of an actor system share, for actors that don't block. A write passes through about twenty actors, and waking a
-/// thread for each of them would cost more than their work. So a running thread also does the work that comes up meanwhile, and another one wakes only if
-/// too much is waiting (<see cref="SharedWork"/>). To use them, set this type as <c>executor</c> in the dispatchers' settings. With <c>gathers = on</c>, the
-/// dispatcher's actors let a few others run first, so that they find more messages to handle together.
+/// The threads that several dispatchers of an actor system share, for actors that don't block. A write passes through about twenty actors,
+/// and waking a thread for each of them would cost more than their work. So a running thread also does the work that comes up meanwhile,
+/// and another one wakes only if too much is waiting (<see cref="SharedWork"/>). To use them, set this type as <c>executor</c> in the
+/// dispatchers' settings. With <c>gathers = on</c>, the dispatcher's actors let a few others run first, so that they find more messages to
+/// handle together.
 /// </summary>
-public sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites) : ExecutorServiceConfigurator(config, prerequisites)
+public sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites)
+    : ExecutorServiceConfigurator(config, prerequisites)
 {
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(10);
 
@@ -36,13 +38,16 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
         public override void Shutdown() => _isShutDown = true;
     }
 
-    [SuppressMessage("Design", "CA1001", Justification = "Threads may outlive their actor system, so the garbage collector releases the semaphore.")]
+    [SuppressMessage(
+        "Design", "CA1001", Justification = "Threads may outlive their actor system, so the garbage collector releases the semaphore.")]
     private sealed class Threads
     {
         private readonly Lock _lock = new();
         private readonly SharedWork _work = new(Math.Max(2, Environment.ProcessorCount));
 
-        /// <summary>Released outside of the lock: a woken thread often takes the core of the one that woke it, and would then wait for its lock.</summary>
+        /// <summary>
+        /// Released outside of the lock: a woken thread often takes the core of the one that woke it, and would then wait for its lock.
+        /// </summary>
         private readonly Semaphore _wakeUps = new(0, int.MaxValue);
 
         /// <summary>The number of threads that run, including those that are about to be started or woken.</summary>

@@ -10,8 +10,8 @@ using TiKvActors.Transactions;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="Store.KeyKindKnown"/>), and refuses requests for the other
-/// kind. The first write decides the kind. Until the store knows the decision, writes wait here.
+/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="Store.KeyKindKnown"/>), and refuses requests for
+/// the other kind. The first write decides the kind. Until the store knows the decision, writes wait here.
 /// </summary>
 internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, TimeSpan backoff)
 {
@@ -57,7 +57,8 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
         foreach (var one in waiting)
         {
             if (answer is not Store.KeyKindKnown known)
-                one.Request.Fail(RegionErrors.ServerIsBusy("PD has not yet recorded whether this cluster has raw or transactional keys", backoff));
+                one.Request.Fail(
+                    RegionErrors.ServerIsBusy("PD has not yet recorded whether this cluster has raw or transactional keys", backoff));
             else if (known.Kind == RequestFactory.KeysOf(one.Message))
                 yield return one.Request;
             else

@@ -6,11 +6,15 @@ using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Gateway;
 
-/// <summary>Handles <c>GetLockWaitInfo</c>: returns which transactions wait for which locks, in the regions that this store leads.</summary>
+/// <summary>
+/// Handles <c>GetLockWaitInfo</c>: returns which transactions wait for which locks, in the regions that this store leads.
+/// </summary>
 internal static class LockWaitInfo
 {
     /// <param name="peers">The peers of this store; null if the store does not serve.</param>
-    /// <param name="patience">How long to wait for each peer. A peer that does not answer in time, for example while it recovers, is left out.</param>
+    /// <param name="patience">
+    /// How long to wait for each peer. A peer that does not answer in time, for example while it recovers, is left out.
+    /// </param>
     public static async Task<GetLockWaitInfoResponse> RunAsync(PeerRouter? peers, TimeSpan patience)
     {
         var waits = await Task.WhenAll((peers?.Peers ?? []).Select(p => WaitsAsync(p.Value, patience)));

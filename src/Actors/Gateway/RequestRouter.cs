@@ -12,8 +12,9 @@ using TiKvActors.Transactions.Reads;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Routes requests that name no region. It finds the regions of their keys, sends each region its part of the request, and combines the answers. It
-/// reacts to region errors until the deadline. This is not an actor: it runs on the thread pool, so the parts that it uses are thread-safe.
+/// Routes requests that name no region. It finds the regions of their keys, sends each region its part of the request, and combines the
+/// answers. It reacts to region errors until the deadline. This is not an actor: it runs on the thread pool,
+/// so the parts that it uses are thread-safe.
 /// </summary>
 internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, TimeSpan defaultDeadline)
 {
@@ -105,7 +106,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     {
         var result = (IScanResponse)TikvResponses.ResponseTo(request);
         var cursor = request.Reverse
-            ? new ScanCursor(request.EndKey, request.StartKey, reverse: true) : new ScanCursor(request.StartKey, request.EndKey, reverse: false);
+            ? new ScanCursor(request.EndKey, request.StartKey, reverse: true)
+            : new ScanCursor(request.StartKey, request.EndKey, reverse: false);
         var leftBytes = maxResponseBytes;
         while (result.Rows.Count < request.Limit && !cursor.IsDone)
         {
@@ -144,7 +146,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         return result;
     }
 
-    /// <summary>Returns whether the request was refused as a whole. The response then has a single pair with an error and without a key.</summary>
+    /// <summary>
+    /// Returns whether the request was refused as a whole. The response then has a single pair with an error and without a key.
+    /// </summary>
     private static bool IsRefused(IPairsResponse response) => response.Rows is [{ Key.IsEmpty: true, Error: not null }];
 
     private static async Task<IMessage> BatchScanAsync(RoutedCall call, RawBatchScanRequest request, int maxResponseBytes)

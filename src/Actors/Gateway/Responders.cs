@@ -29,8 +29,8 @@ internal sealed class AdmittedResponder(IResponder inner, Admission admission, i
 }
 
 /// <summary>
-/// Collects the responses for one sender of batches. A response is sent as soon as it is ready, together with all others that are ready at that time.
-/// The gateway is notified once, and again only after it has taken all responses.
+/// Collects the responses for one sender of batches. A response is sent as soon as it is ready, together with all others that are ready at
+/// that time. The gateway is notified once, and again only after it has taken all responses.
 /// </summary>
 internal sealed class BatchReplies(IActorRef sender, IActorRef gateway)
 {

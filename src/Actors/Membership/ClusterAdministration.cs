@@ -5,7 +5,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The actor <c>/user/tikv/cluster</c>. Tells administrators the state of the Akka cluster as this node sees it, and removes members on request.
+/// The actor <c>/user/tikv/cluster</c>. Tells administrators the state of the Akka cluster as this node sees it,
+/// and removes members on request.
 /// </summary>
 public sealed class ClusterAdministration : UntypedActor
 {
@@ -32,7 +33,8 @@ public sealed class ClusterAdministration : UntypedActor
     public static ClusterStateResponse State(Cluster cluster)
     {
         var state = cluster.State;
-        var pd = state.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(PdSingleton.Role)).Order(Member.AgeOrdering).FirstOrDefault();
+        var pd = state.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(PdSingleton.Role))
+            .Order(Member.AgeOrdering).FirstOrDefault();
         return new ClusterStateResponse
         {
             Self = Describe(cluster.SelfMember, state),

@@ -3,16 +3,17 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life of one actor system. It works in
-/// rounds: read the newest incarnation, ask the voters, decide.
+/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life of one actor
+/// system. It works in rounds: read the newest incarnation, ask the voters, decide.
 /// <code>
 ///   Idle ──► Reading ──► Asking ──► Idle        has joined, has to restart, or has nothing to do yet
 ///              ▲           │
 ///              └── Committing ◄─┘               only on the leader of the meta group; the next read shows which incarnation is the newest
 /// </code>
-/// The number of an incarnation is the revision of its record. A system is a member of the incarnation that it founded, or else of the one that
-/// another member of the same cluster reports. It never assumes the incarnation that it tried to join, because the node it asked may have restarted
-/// in another one by then. The caller passes in the time and random numbers. Actions to carry out are collected in <see cref="Actions"/>.
+/// The number of an incarnation is the revision of its record. A system is a member of the incarnation that it founded, or else of the one
+/// that another member of the same cluster reports. It never assumes the incarnation that it tried to join, because the node it asked may
+/// have restarted in another one by then. The caller passes in the time and random numbers. Actions to carry out are collected in
+/// <see cref="Actions"/>.
 /// </summary>
 internal sealed class ClusterFormation
 {
@@ -44,7 +45,9 @@ internal sealed class ClusterFormation
     private string? _joining;
     private TimeSpan _joiningSince;
 
-    /// <summary>Since when this system has counted itself as a member without confirmation from the voters; null if they confirm it.</summary>
+    /// <summary>
+    /// Since when this system has counted itself as a member without confirmation from the voters; null if they confirm it.
+    /// </summary>
     private TimeSpan? _unconfirmedSince;
 
     private bool _hasEnded;
@@ -70,7 +73,9 @@ internal sealed class ClusterFormation
     /// </summary>
     public Func<IReadOnlyCollection<string>, bool> IsMajority { get; set; }
 
-    /// <summary>The number of the incarnation that this system is a member of; 0 if it is not a member, or the number is not known yet.</summary>
+    /// <summary>
+    /// The number of the incarnation that this system is a member of; 0 if it is not a member, or the number is not known yet.
+    /// </summary>
     public ulong Incarnation { get; private set; }
 
     public Step Current { get; private set; }
@@ -134,7 +139,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Called when a commit has ended, even if its outcome is unknown. The next round reads the record and shows which incarnation is the newest.
+    /// Called when a commit has ended, even if its outcome is unknown. The next round reads the record and shows which incarnation is
+    /// the newest.
     /// </summary>
     public void CommitEnded(TimeSpan now)
     {
@@ -175,7 +181,9 @@ internal sealed class ClusterFormation
         };
     }
 
-    /// <summary>Called when the system at an address has quarantined this one. It ignores this system's messages until this one is restarted.</summary>
+    /// <summary>
+    /// Called when the system at an address has quarantined this one. It ignores this system's messages until this one is restarted.
+    /// </summary>
     public void Quarantined(string by, ClusterView view)
     {
         Observe(view);
@@ -278,7 +286,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Joins the cluster through one of these members. Akka repeats the join by itself, so another member is tried only after the join timeout.
+    /// Joins the cluster through one of these members. Akka repeats the join by itself, so another member is tried only after the
+    /// join timeout.
     /// </summary>
     private void JoinOneOf(List<string> contacts, TimeSpan now)
     {
@@ -290,8 +299,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have answered, and none of them may be a
-    /// member of the newest incarnation.
+    /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have answered, and none of them
+    /// may be a member of the newest incarnation.
     /// </summary>
     private bool CanFoundCluster => IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
 
@@ -334,8 +343,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Returns whether the voter is a member of this system's cluster. Both must see each other as members: a system that has started to join two
-    /// clusters is known to both, but sees only one of them.
+    /// Returns whether the voter is a member of this system's cluster. Both must see each other as members: a system that has started to
+    /// join two clusters is known to both, but sees only one of them.
     /// </summary>
     private bool IsOfMyCluster(MembershipResponse answer) =>
         answer.KnowsAsker && answer.Incarnation != 0 && _view.Members.Contains(answer.From);
@@ -344,7 +353,8 @@ internal sealed class ClusterFormation
     {
         if (Incarnation != 0 && Incarnation < _newestIncarnation)
             Restart(new RestartReason(
-                RestartCause.OutdatedIncarnation, $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newestIncarnation}"));
+                RestartCause.OutdatedIncarnation,
+                $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newestIncarnation}"));
     }
 
     private void Restart(RestartReason reason)

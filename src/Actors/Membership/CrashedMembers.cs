@@ -16,8 +16,8 @@ internal abstract record CrashAction(SystemAddress Member)
 }
 
 /// <summary>
-/// Decides which members of the Akka cluster to remove because their process has crashed (docs/internals/adr/0010-crashed-members.md). A process that is only
-/// slow or paused keeps its port open, so it is never removed here.
+/// Decides which members of the Akka cluster to remove because their process has crashed (docs/internals/adr/0010-crashed-members.md). A
+/// process that is only slow or paused keeps its port open, so it is never removed here.
 /// <code>
 ///   Probing ──(the port refuses connections)──► Crashed ──(this node leads the meta group)──► Recording ──► Recorded
 /// </code>
@@ -47,7 +47,9 @@ internal sealed class CrashedMembers
             Actions.Add(new CrashAction.Probe(member));
     }
 
-    /// <param name="isRefused">Whether no process listens at the member's address. A system that ended never comes back under its uid.</param>
+    /// <param name="isRefused">
+    /// Whether no process listens at the member's address. A system that ended never comes back under its uid.
+    /// </param>
     public void Probed(SystemAddress member, bool isRefused)
     {
         if (!_steps.ContainsKey(member))

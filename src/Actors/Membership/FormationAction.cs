@@ -5,7 +5,9 @@ namespace TiKvActors.Actors.Membership;
 /// <summary>An action that <see cref="ClusterFormation"/> requests.</summary>
 internal abstract record FormationAction
 {
-    /// <summary>Read the record of the newest incarnation with a linearizable read. The result must always be reported, even if the read fails.</summary>
+    /// <summary>
+    /// Read the record of the newest incarnation with a linearizable read. The result must always be reported, even if the read fails.
+    /// </summary>
     public sealed record ReadRecord(ulong Round) : FormationAction;
 
     /// <summary>Commit the next incarnation. The end of the attempt must always be reported, whatever its outcome.</summary>

@@ -18,8 +18,8 @@ internal enum IdentityVerdict
 internal sealed record IdentityDecision(IdentityVerdict Verdict, string Why = "");
 
 /// <summary>
-/// Decides whether a node may take part in the cluster of the nodes in its configuration. Each of those nodes reports which cluster its own directory
-/// belongs to (docs/internals/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
+/// Decides whether a node may take part in the cluster of the nodes in its configuration. Each of those nodes reports which cluster its own
+/// directory belongs to (docs/internals/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
 /// </summary>
 /// <param name="self">host:port of the node.</param>
 /// <param name="listed">Addresses in <c>tikv.meta.members</c>.</param>
@@ -30,7 +30,9 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
     /// <summary>Addresses of the nodes to ask.</summary>
     public IReadOnlyList<string> Others { get; } = [.. listed.Where(a => a != self)];
 
-    /// <param name="identity">The identity that the node reports; null if it has not opened its directory yet, or runs an earlier version.</param>
+    /// <param name="identity">
+    /// The identity that the node reports; null if it has not opened its directory yet, or runs an earlier version.
+    /// </param>
     public void Receive(string address, ClusterIdentity? identity)
     {
         if (identity is not null)
@@ -85,8 +87,8 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
         // A single node with a wrong directory must not make the healthy nodes refuse to start.
         if (foreign.Count > same + expected + open)
             return new IdentityDecision(IdentityVerdict.Refused, WhyRefused(own, foreign[0]));
-        // If no node of its own cluster answers, a group member may found a cluster only if most of the configured nodes can belong to its group.
-        // New nodes count only if this node is in the list. Otherwise they are about to found a group without it.
+        // If no node of its own cluster answers, a group member may found a cluster only if most of the configured nodes can belong to its
+        // group. New nodes count only if this node is in the list. Otherwise they are about to found a group without it.
         var vouched = expected + (listed.Contains(self) ? 1 + blank : 0);
         return same > 0 || (isMember && 2 * vouched > listed.Count)
             ? new IdentityDecision(IdentityVerdict.Confirmed)

@@ -14,17 +14,19 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: carries out its actions, and passes in the time, the state of the
-/// Akka cluster, and the answers of the meta group and its voters. While the node is outside the cluster, this happens only after
-/// <see cref="IdentityCheck"/> has confirmed that the node's directory belongs to it. Also removes members whose process has crashed, as
-/// <see cref="CrashedMembers"/> decides.
+/// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: carries out its actions, and passes in the time, the
+/// state of the Akka cluster, and the answers of the meta group and its voters. While the node is outside the cluster, this happens only
+/// after <see cref="IdentityCheck"/> has confirmed that the node's directory belongs to it. Also removes members whose process has crashed,
+/// as <see cref="CrashedMembers"/> decides.
 /// </summary>
 internal sealed class MembershipActor : UntypedActor, IWithTimers
 {
     /// <summary>The name of the meta group's record of the newest cluster incarnation.</summary>
     public const string Record = "cluster-incarnation";
 
-    /// <summary>The name of the meta group's record of the last crashed member that was removed from the cluster, as a <see cref="SystemAddress"/>.</summary>
+    /// <summary>
+    /// The name of the meta group's record of the last crashed member that was removed from the cluster, as a <see cref="SystemAddress"/>.
+    /// </summary>
     private const string CrashRecord = "crashed-member";
 
     /// <summary>How long a crashed member's machine may take to refuse a connection.</summary>
@@ -73,7 +75,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private MemberPhase? _end;
     private bool _isLeader;
 
-    public MembershipActor(Cluster cluster, FormationSettings settings, MetaClient group, IReadOnlyList<MetaMember> listed, TikvMembership membership)
+    public MembershipActor(
+        Cluster cluster, FormationSettings settings, MetaClient group, IReadOnlyList<MetaMember> listed, TikvMembership membership)
     {
         _cluster = cluster;
         _settings = settings;
@@ -92,7 +95,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, listed, membership));
 
     /// <summary>
-    /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can have the same address.
+    /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can have the
+    /// same address.
     /// </summary>
     private static IReadOnlyList<string> VotersOf(IReadOnlyList<MetaMember> members) => [.. members.Select(m => m.Address).Distinct()];
 
@@ -261,9 +265,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Removes an unreachable client from the cluster at once. The client may join again later. The split-brain resolver would act a little later. If
-    /// the client could still communicate with another node, the resolver would also remove the node that can't reach the client, as indirectly
-    /// connected.
+    /// Removes an unreachable client from the cluster at once. The client may join again later. The split-brain resolver would act a little
+    /// later. If the client could still communicate with another node, the resolver would also remove the node that can't reach the client,
+    /// as indirectly connected.
     /// </summary>
     private void RemoveIfClient(Member member)
     {
@@ -341,8 +345,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case CrashAction.Remove:
                 var address = Address.Parse(NodePaths.Root(Context.System, member.Address));
                 _cluster.Down(address);
-                // Akka removes a member that is down only if it is also unreachable. This event tells it so; the failure detector would need seconds.
-                // Provider.Quarantine doesn't always publish the event while remoting tries to connect to the member.
+                // Akka removes a member that is down only if it is also unreachable. This event tells it so; the failure detector would
+                // need seconds. Provider.Quarantine doesn't always publish the event while remoting tries to connect to the member.
                 Context.System.EventStream.Publish(new QuarantinedEvent(address, (int)member.Uid));
                 break;
         }
@@ -371,8 +375,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Records the crash. This succeeds only if a majority of the meta group accepts it, so a node on the smaller side of a network partition can't
-    /// remove the members on the other side.
+    /// Records the crash. This succeeds only if a majority of the meta group accepts it, so a node on the smaller side of a network
+    /// partition can't remove the members on the other side.
     /// </summary>
     private async Task<bool> RecordCrashAsync(SystemAddress member)
     {

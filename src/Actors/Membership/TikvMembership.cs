@@ -22,7 +22,8 @@ public sealed class TikvMembership : IExtension
             throw new ConfigurationException($"akka.actor.provider must be cluster, not {system.Provider.GetType().Name}");
         var meta = TikvSettings.ReadMeta(system.Settings.Config);
         if (meta.Members.Count == 0)
-            throw new ArgumentException("tikv.meta.members is empty: a cluster needs a meta group, which records the newest cluster incarnation");
+            throw new ArgumentException(
+                "tikv.meta.members is empty: a cluster needs a meta group, which records the newest cluster incarnation");
         var cluster = Cluster.Get(system);
         if (!cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
@@ -45,15 +46,15 @@ public sealed class TikvMembership : IExtension
 
     /// <summary>
     /// Completes when this actor system can't be a member any more. Its owner then has to terminate it and start a new one with the same
-    /// configuration. Until then the stores here continue to serve, unless <c>akka.cluster.run-coordinated-shutdown-when-down</c> has already
-    /// terminated the system, which completes this task as well. Never completes if the system left the cluster or was terminated at its owner's
-    /// request.
+    /// configuration. Until then the stores here continue to serve, unless <c>akka.cluster.run-coordinated-shutdown-when-down</c> has
+    /// already terminated the system, which completes this task as well. Never completes if the system left the cluster or was terminated
+    /// at its owner's request.
     /// </summary>
     public Task<RestartReason> RestartNeeded => _restartNeeded.Task;
 
     /// <summary>
-    /// Completes with the reason and the remedy if this node's data directory belongs to another cluster than the configured nodes. The node never
-    /// becomes a member, and its owner has to terminate it.
+    /// Completes with the reason and the remedy if this node's data directory belongs to another cluster than the configured nodes. The
+    /// node never becomes a member, and its owner has to terminate it.
     /// </summary>
     public Task<string> Refused => _refused.Task;
 

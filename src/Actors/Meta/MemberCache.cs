@@ -7,10 +7,10 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Caches the member list of the meta group, as far as this node knows it. It starts with the configured list. Newer tables replace it; they come
-/// with answers from members, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if there is one, so
-/// that a node with an old configured list finds the group after a restart. It is only a hint, so the file is replaced as a whole and not synced.
-/// Thread-safe.
+/// Caches the member list of the meta group, as far as this node knows it. It starts with the configured list. Newer tables replace it;
+/// they come with answers from members, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if
+/// there is one, so that a node with an old configured list finds the group after a restart. It is only a hint, so the file is replaced as
+/// a whole and not synced. Thread-safe.
 /// </summary>
 internal sealed class MemberCache
 {

@@ -8,7 +8,9 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Meta;
 
-/// <summary>Sends requests to the meta group, from any node. Calls with the same persistence id are answered in order. Thread-safe.</summary>
+/// <summary>
+/// Sends requests to the meta group, from any node. Calls with the same persistence id are answered in order. Thread-safe.
+/// </summary>
 internal sealed class MetaClient : IExtension
 {
     private readonly IActorRef _caller;
@@ -137,7 +139,8 @@ internal sealed class MetaClient : IExtension
     }
 
     /// <summary>
-    /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in answers, connection changes and the time.
+    /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in answers,
+    /// connection changes and the time.
     /// </summary>
     private sealed class Caller : UntypedActor, IWithTimers
     {
@@ -229,7 +232,8 @@ internal sealed class MetaClient : IExtension
             {
                 attempt.Request.BookRevision = _cache.Current.Book.Revision;
                 attempt.Request.GroupId = _identity.GroupId;
-                Context.ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName)).Tell(attempt.Request, Self);
+                Context.ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName))
+                    .Tell(attempt.Request, Self);
             }
 
             _calls.Attempts.Clear();

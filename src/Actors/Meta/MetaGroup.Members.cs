@@ -17,8 +17,9 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The part of the meta group's member that changes the group's members. Administrators' requests change the table (<see cref="MemberTable"/>). All
-/// members read the table from their rows, and the leader takes the next step towards it (<see cref="MemberPlan"/>).
+/// The part of the meta group's member that changes the group's members. Administrators' requests change the table
+/// (<see cref="MemberTable"/>). All members read the table from their rows, and the leader takes the next step towards it
+/// (<see cref="MemberPlan"/>).
 /// </summary>
 internal sealed partial class MetaGroup
 {
@@ -34,8 +35,8 @@ internal sealed partial class MetaGroup
     private static readonly TimeSpan _transferTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// How long a member that was started at a new address waits for an answer from its old address before it reports the new one to the group. Later
-    /// it keeps asking the old address at this interval.
+    /// How long a member that was started at a new address waits for an answer from its old address before it reports the new one to the
+    /// group. Later it keeps asking the old address at this interval.
     /// </summary>
     private static readonly TimeSpan _oldAddressTimeout = TimeSpan.FromSeconds(3);
 
@@ -69,7 +70,9 @@ internal sealed partial class MetaGroup
     private readonly Dictionary<ulong, TimeSpan> _lastHeardAt = [];
     private readonly HashSet<ulong> _answering = [];
 
-    /// <summary>Whether this directory has been admitted to the group. Only then does its member answer hellos according to the group's table.</summary>
+    /// <summary>
+    /// Whether this directory has been admitted to the group. Only then does its member answer hellos according to the group's table.
+    /// </summary>
     private bool _isAdmitted;
 
     private TimeSpan _servesSince;
@@ -178,7 +181,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>Returns whether this member is a voter. Until then, only the other members count towards a majority.</summary>
-    private bool IsVoterIn(Region? region) => region is not null && RegionState.FindPeer(region, _self) is { Role: not Protocol.Metapb.PeerRole.Learner };
+    private bool IsVoterIn(Region? region) =>
+        region is not null && RegionState.FindPeer(region, _self) is { Role: not Protocol.Metapb.PeerRole.Learner };
 
     /// <returns>The address that the group has for this member; null if that is the current one.</returns>
     private string? OldAddress(MetaMemberTable? table)
@@ -190,8 +194,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Reports this member's new address to the group, but first asks at the old one. If a member answers there, this node runs on a copy of that
-    /// member's directory.
+    /// Reports this member's new address to the group, but first asks at the old one. If a member answers there, this node runs on a copy
+    /// of that member's directory.
     /// </summary>
     private void Move(string oldAddress)
     {
@@ -211,12 +215,15 @@ internal sealed partial class MetaGroup
     private bool IsOwn(StoreHeader? header, ByteString token) =>
         header?.FromStoreId == _self && header.ToStoreId == _self && token == _admission.Membership.Token;
 
-    /// <summary>Stops this member, because another process runs with the same directory or a copy of it. Only one of them may vote.</summary>
+    /// <summary>
+    /// Stops this member, because another process runs with the same directory or a copy of it. Only one of them may vote.
+    /// </summary>
     private void StopAsDuplicate(Address other)
     {
-        var why = $"member {_self} of the meta group runs at {other.Host}:{other.Port}. The directory {_node.Engines.Directory} of this node "
-            + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
-            + "To move the member, stop the other process first";
+        var why =
+            $"member {_self} of the meta group runs at {other.Host}:{other.Port}. The directory {_node.Engines.Directory} of this node "
+                + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
+                + "To move the member, stop the other process first";
         _log.MetaMemberRefused(_self, why);
         _node.MemberAcceptance = Acceptance.Refused(why);
         Become(Ended);
@@ -247,8 +254,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Contacts members at their configured addresses if the table has different ones. If most members have moved at once, no leader can be elected
-    /// to update the table. A member that receives such a message from a configured address uses that address from then on.
+    /// Contacts members at their configured addresses if the table has different ones. If most members have moved at once, no leader can be
+    /// elected to update the table. A member that receives such a message from a configured address uses that address from then on.
     /// </summary>
     private void TryConfiguredAddresses()
     {
@@ -270,7 +277,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Asks the group for its table of members. Without rows of its own, this member can't tell otherwise whether it still belongs to the group.
+    /// Asks the group for its table of members. Without rows of its own, this member can't tell otherwise whether it still belongs to
+    /// the group.
     /// </summary>
     private void RequestMemberTable()
     {
@@ -336,8 +344,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Returns the table before its first change: the first configuration with the members' current addresses. This member's own entry keeps its old
-    /// address, because <see cref="PublishAddress"/> reports the move.
+    /// Returns the table before its first change: the first configuration with the members' current addresses. This member's own entry
+    /// keeps its old address, because <see cref="PublishAddress"/> reports the move.
     /// </summary>
     private MetaMemberTable FirstTable() => _admission.Membership.First is { Count: > 0 } first
         ? MemberTable.Of(first.Select(f => f.Id == _self ? f : _client.Members.FirstOrDefault(m => m.Id == f.Id) ?? f))
@@ -451,8 +459,8 @@ internal sealed partial class MetaGroup
             _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet());
         if (_stepDeadline is { } until && now < until)
             return;
-        // Plan only if the table and the configuration were read together and are still current. The epoch in the request keeps the step from being
-        // applied to a later configuration.
+        // Plan only if the table and the configuration were read together and are still current. The epoch in the request keeps the step
+        // from being applied to a later configuration.
         if (_rows.Book is { Table: var table } && region.Equals(status.Region) && MemberPlan.Next(table, _view) is { } step)
             ExecuteStep(step, _rows.Book.Revision, status, now);
     }

@@ -19,7 +19,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The actor <c>/user/tikv/meta</c>: this node's member of the meta group, which also receives requests to the group (docs/internals/adr/0001-meta-group.md).
+/// The actor <c>/user/tikv/meta</c>: this node's member of the meta group, which also receives requests to the group
+/// (docs/internals/adr/0001-meta-group.md).
 /// <code>
 ///   Loading ──► Admitting (every other founder records this directory's token, or the group does) ──► Serving
 ///      └──────────────────── (the directory was admitted before) ────────────────────────────────────────┘
@@ -66,9 +67,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         Akka.Actor.Props.Create(() => new MetaGroup(settings, node, self, address)).WithDispatcher("tikv.dispatchers.store");
 
     /// <summary>
-    /// Returns the id of the node's member. The configured list may be older than the group's current members, or newer than the directory. So a
-    /// directory that may have voted keeps its id, and any other one gets the id that the list has for the node. Must be called before the member
-    /// starts.
+    /// Returns the id of the node's member. The configured list may be older than the group's current members, or newer than the directory.
+    /// So a directory that may have voted keeps its id, and any other one gets the id that the list has for the node. Must be called before
+    /// the member starts.
     /// </summary>
     /// <param name="address">host:port of the node.</param>
     /// <returns>Null if the node has no member.</returns>
@@ -79,7 +80,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         var id = listed.FirstOrDefault(m => m.Address == address)?.Id;
         if (engines.MetaMembership is not { } membership)
             return id;
-        // A member receives no Raft messages before it is added or has the group's region state. A removed member has only a tombstone left.
+        // A member receives no Raft messages before it is added or has the group's region state. A removed member has only a
+        // tombstone left.
         var mayHaveVoted = engines.Data.ReadRegionState(MetaRegion.Id) is { } state
             ? PeerStates.StartOf(engines.Data, membership.MemberId, state) is not null
             : membership.Added;
@@ -151,7 +153,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
 
     protected override ulong GroupId => MetaAdmission.GroupIdOf(_admission.Membership);
 
-    /// <summary>Returns the first configuration. Once the group is founded, it never changes, except for addresses in the configured list.</summary>
+    /// <summary>
+    /// Returns the first configuration. Once the group is founded, it never changes, except for addresses in the configured list.
+    /// </summary>
     private IReadOnlyList<MetaMember> FirstConfiguration(Loaded loaded) =>
         loaded is { State: not null, Membership.First: { Count: > 0 } first }
             ? [.. first.Select(f => _listed.FirstOrDefault(m => m.Id == f.Id) ?? f)]

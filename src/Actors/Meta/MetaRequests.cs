@@ -51,7 +51,8 @@ internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadli
 
 /// <summary>A configuration change planned by <see cref="MemberPlan"/>, proposed through this node's peer, which is the leader.</summary>
 /// <param name="end">
-/// Called with null if the change is applied, otherwise with the reason why it failed or its outcome is unknown. May be called on any thread.
+/// Called with null if the change is applied, otherwise with the reason why it failed or its outcome is unknown.
+/// May be called on any thread.
 /// </param>
 internal sealed class MemberChange(Context context, TimeSpan deadline, ChangePeerV2Request changes, Action<string?> end)
     : ChangePeersRequest(context, deadline)

@@ -12,9 +12,10 @@ using Query = TiKvActors.Protocol.MetaQuery.Types;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The Akka.Persistence plugin <c>akka.persistence.snapshot-store.replicated</c>, for use with <see cref="ReplicatedJournal"/>. It keeps one snapshot
-/// per sequence number; a later one with the same number replaces it. A large snapshot is divided into parts, because an entry of the group's log has a
-/// maximum size. All parts but the first one are snapshots of another persistence id. They are saved before the first part, and deleted after it.
+/// The Akka.Persistence plugin <c>akka.persistence.snapshot-store.replicated</c>, for use with <see cref="ReplicatedJournal"/>. It keeps
+/// one snapshot per sequence number; a later one with the same number replaces it. A large snapshot is divided into parts, because an entry
+/// of the group's log has a maximum size. All parts but the first one are snapshots of another persistence id. They are saved before the
+/// first part, and deleted after it.
 /// </summary>
 public sealed class ReplicatedSnapshotStore : SnapshotStore
 {
@@ -64,8 +65,8 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
                 MaxTimestamp = first.Timestamp,
             };
             var part = await LoadAsync(PartsOf(persistenceId), bounds).ConfigureAwait(false) ?? throw new MetaGroupException(
-                $"part {i} of {first.MoreParts} of snapshot {first.SequenceNr} of {persistenceId} is missing: another incarnation has probably "
-                    + "saved a newer snapshot, and deleted this one");
+                $"part {i} of {first.MoreParts} of snapshot {first.SequenceNr} of {persistenceId} is missing: "
+                    + "another incarnation has probably saved a newer snapshot, and deleted this one");
             payload.Write(part.Payload.Span);
         }
 

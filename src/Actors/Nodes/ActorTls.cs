@@ -13,18 +13,20 @@ public static class ActorTls
     private const string ForServers = "1.3.6.1.5.5.7.3.1";
 
     /// <summary>
-    /// Creates the TLS setup of an actor system. Both ends of a connection need a certificate of the authority that is valid for servers and for
-    /// clients; a certificate for clients only, as applications have, isn't enough. The end that opens the connection also checks the host name.
+    /// Creates the TLS setup of an actor system. Both ends of a connection need a certificate of the authority that is valid for servers
+    /// and for clients; a certificate for clients only, as applications have, isn't enough. The end that opens the connection also checks
+    /// the host name.
     /// </summary>
-    /// <param name="intermediates">The certificates of the authorities between the node's certificate and the root. Akka doesn't send them, so each
-    /// node needs its own copy.</param>
+    /// <param name="intermediates">The certificates of the authorities between the node's certificate and the root. Akka doesn't send them,
+    /// so each node needs its own copy.</param>
     /// <param name="policy">The policy for certificates of clients.</param>
     /// <returns>A setup for an actor system with akka.remote.dot-netty.tcp.enable-ssl.</returns>
     public static Setup SetupOf(X509Certificate2 certificate, X509Certificate2Collection intermediates, X509ChainPolicy policy)
     {
         policy.ApplicationPolicy.Add(new Oid(ForServers));
         policy.ExtraStore.AddRange(intermediates);
-        return new DotNettySslSetup(certificate, suppressValidation: false, requireMutualAuthentication: true, validateCertificateHostname: true, IsTrusted);
+        return new DotNettySslSetup(
+            certificate, suppressValidation: false, requireMutualAuthentication: true, validateCertificateHostname: true, IsTrusted);
 
         bool IsTrusted(X509Certificate2? shown, X509Chain? sent, string peer, SslPolicyErrors errors, ILoggingAdapter log)
         {

@@ -20,7 +20,8 @@ internal sealed class NodeMetrics : IDisposable
         Gauge("tikv.gateway.requests", "Requests in progress on this node", () => tikv.Node?.Requests.InFlight ?? 0);
         Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () => tikv.Counters.AcknowledgedWrites);
         Counter(
-            "tikv.store.collected_records", "Old versions removed from regions that this store leads", () => tikv.Counters.CollectedRecords);
+            "tikv.store.collected_records", "Old versions removed from regions that this store leads",
+            () => tikv.Counters.CollectedRecords);
         Counter(
             "tikv.store.received_snapshot_chunks", "Snapshot chunks received from other stores",
             () => tikv.Counters.ReceivedSnapshotChunks);

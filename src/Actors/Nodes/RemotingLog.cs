@@ -4,8 +4,8 @@ using Akka.Event;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Filters the log of remoting, which reports every lost connection, every failed attempt to connect and all unexpected bytes, some with a stack
-/// trace. <see cref="NodeConnections"/> logs once that a node can't be reached, and once that it is reached again.
+/// Filters the log of remoting, which reports every lost connection, every failed attempt to connect and all unexpected bytes, some with a
+/// stack trace. <see cref="NodeConnections"/> logs once that a node can't be reached, and once that it is reached again.
 /// </summary>
 public static partial class RemotingLog
 {
@@ -14,8 +14,8 @@ public static partial class RemotingLog
 
     // Don't filter failed TLS handshakes.
     [GeneratedRegex(
-        "Tried to associate with unreachable|; address is now gated|EndpointDisassociatedException|Error caught channel(?!.*AuthenticationException)"
-            + "|Keeping it quarantined|Removing receive buffers",
+        "Tried to associate with unreachable|; address is now gated|EndpointDisassociatedException|"
+            + "Error caught channel(?!.*AuthenticationException)|Keeping it quarantined|Removing receive buffers",
         RegexOptions.Singleline)]
     private static partial Regex LostConnection();
 }

@@ -53,12 +53,13 @@ public sealed class TikvExtension : IExtension
         Address = $"{address.Host}:{address.Port}";
         Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup ? setup.Value : ClientAddresses.None;
         if (Settings is { DataDirectory.Length: 0, PdEnabled: true })
-            throw new ArgumentException("tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group");
+            throw new ArgumentException(
+                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group");
         var metrics = new NodeMetrics(this);
         system.RegisterOnTermination(metrics.Dispose);
         system.RegisterOnTermination(OnTerminated);
-        // Akka runs termination callbacks in reverse order, and Terminate returns after the one registered last. Registering this one again at the
-        // end makes Terminate wait until the directory is closed.
+        // Akka runs termination callbacks in reverse order, and Terminate returns after the one registered last. Registering this one again
+        // at the end makes Terminate wait until the directory is closed.
         CoordinatedShutdown.Get(system).AddTask(CoordinatedShutdown.PhaseBeforeActorSystemTerminate, "tikv-close", () =>
         {
             system.RegisterOnTermination(OnTerminated);
@@ -83,7 +84,9 @@ public sealed class TikvExtension : IExtension
     /// <summary>The addresses at which clients reach the node; empty if it serves none.</summary>
     public ClientAddresses Clients { get; }
 
-    /// <summary>host:port of the nodes through which a client finds the cluster: this node, and those in the configuration that may run PD.</summary>
+    /// <summary>
+    /// host:port of the nodes through which a client finds the cluster: this node, and those in the configuration that may run PD.
+    /// </summary>
     public IReadOnlyList<string> Endpoints =>
         KeepsData ? [.. MemberAddresses.Prepend(Address).Distinct()] : [.. MemberAddresses];
 
@@ -102,7 +105,8 @@ public sealed class TikvExtension : IExtension
     public StoreCounters Counters { get; } = new();
 
     /// <summary>
-    /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines are opened the next time.
+    /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines are opened the
+    /// next time.
     /// </summary>
     public Func<string, long> FreeSpace { get; set; } = DiskSpace.FreeBytes;
 
@@ -112,18 +116,21 @@ public sealed class TikvExtension : IExtension
     public FailPoints FailPoints { get; } = new();
 
     /// <summary>
-    /// Completes when the engines are open, or fails with the first reason why they could not be opened (the directory is in use, belongs to another
-    /// store, or has a newer format). The node keeps trying, but a host that is just starting should rather give up. Never completes on a node that
-    /// keeps no data.
+    /// Completes when the engines are open, or fails with the first reason why they could not be opened (the directory is in use, belongs
+    /// to another store, or has a newer format). The node keeps trying, but a host that is just starting should rather give up. Never
+    /// completes on a node that keeps no data.
     /// </summary>
     public Task<StoreEngines> Started => _started.Task;
 
-    /// <summary>Completes with the reason when the store's files are found to be damaged. The store then stays closed until it is started again.</summary>
+    /// <summary>
+    /// Completes with the reason when the store's files are found to be damaged. The store then stays closed until it is started again.
+    /// </summary>
     public Task<string> Damaged => _damaged.Task;
 
     /// <summary>
-    /// Completes with the reason and the remedy when the store has been removed from the cluster, or when another process serves this store or this
-    /// member of the meta group. The node's own store or member no longer serves then. The rest of the node keeps running until the system ends.
+    /// Completes with the reason and the remedy when the store has been removed from the cluster, or when another process serves this store
+    /// or this member of the meta group. The node's own store or member no longer serves then. The rest of the node keeps running until the
+    /// system ends.
     /// </summary>
     public Task<string> Removed => _removed.Task;
 
@@ -149,10 +156,14 @@ public sealed class TikvExtension : IExtension
     /// <summary>The actor that answers clients' requests, <c>/user/tikv/kv</c>. Null while the engines are closed.</summary>
     public IActorRef? Gateway => Node?.Gateway;
 
-    /// <summary>Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the node has them.</summary>
+    /// <summary>
+    /// Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the node has them.
+    /// </summary>
     public bool IsAccepted => Acceptances.All(a => a.IsGiven);
 
-    /// <summary>Why PD refuses the node's store, or the meta group the node's member. Empty if they are accepted, or not answered yet.</summary>
+    /// <summary>
+    /// Why PD refuses the node's store, or the meta group the node's member. Empty if they are accepted, or not answered yet.
+    /// </summary>
     public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(why => why.Length > 0)];
 
     private IEnumerable<Acceptance> Acceptances => Node is { } node ? [node.StoreAcceptance, node.MemberAcceptance] : [];
@@ -161,15 +172,17 @@ public sealed class TikvExtension : IExtension
     public HealthFeedback? Health => Node?.Services?.Health;
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
-    /// <returns>Null if the transfer has begun; the region's next leader shows whether it succeeded. Otherwise the reason why it has not begun.</returns>
+    /// <returns>
+    /// Null if the transfer has begun; the region's next leader shows whether it succeeded. Otherwise the reason why it has not begun.
+    /// </returns>
     public async Task<string?> TransferLeaderAsync(ulong regionId, ulong toStoreId, TimeSpan timeout) =>
         Node?.Services?.Router.Find(regionId) is { } peer
             ? await LeaderTransfer.StartAsync(peer, toStoreId, timeout).ConfigureAwait(false)
             : $"this node has no peer of region {regionId}";
 
     /// <summary>
-    /// Whether the node hands over what it leads before the system ends: its regions and the meta group (tikv.store.hand-over-timeout), and PD
-    /// (tikv.pd.release-timeout). Set it to false when all stores stop.
+    /// Whether the node hands over what it leads before the system ends: its regions and the meta group (tikv.store.hand-over-timeout), and
+    /// PD (tikv.pd.release-timeout). Set it to false when all stores stop.
     /// </summary>
     public bool HandsOver { get; set; } = true;
 
@@ -211,7 +224,8 @@ public sealed class TikvExtension : IExtension
             {
                 throw _hasBeenOpen
                     ? new StorageException(
-                        $"the disk of {Settings.DataDirectory} has only {free >> 20} MiB free: free some space, then the store restarts by itself")
+                        $"the disk of {Settings.DataDirectory} has only {free >> 20} MiB free: "
+                            + "free some space, then the store restarts by itself")
                     : DiskSpace.Exhausted(Settings.DataDirectory, free);
             }
 
@@ -235,7 +249,8 @@ public sealed class TikvExtension : IExtension
     internal void CloseEngines() => CloseEngines(engines => engines.Dispose());
 
     /// <summary>
-    /// Closes the engines for a caller that will not try again. Reads and writes that have not ended in time are waited for in the background.
+    /// Closes the engines for a caller that will not try again. Reads and writes that have not ended in time are waited for in
+    /// the background.
     /// </summary>
     internal void CloseEnginesEventually() => CloseEngines(engines => engines.CloseEventually());
 
@@ -269,7 +284,8 @@ public sealed class TikvExtension : IExtension
             try
             {
                 // The actor answers within its patience, unless it fails in the meantime.
-                await leads.Ask<PeerSupervisor.HandedOver>(new PeerSupervisor.HandOver(patience), patience + _handOverGrace).ConfigureAwait(false);
+                await leads.Ask<PeerSupervisor.HandedOver>(
+                    new PeerSupervisor.HandOver(patience), patience + _handOverGrace).ConfigureAwait(false);
             }
             catch (AskTimeoutException)
             {

@@ -12,9 +12,10 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// <c>/user/tikv</c>: opens the engines, then starts the actors that use them. If an engine fails or hangs, it isn't known what is durable. Then
-/// everything is stopped, both engines are closed and reopened, and every peer recovers. If a file is damaged, the engines stay closed, and the other
-/// stores serve without this one. On a node that keeps no data, only the actors that forward requests to the cluster run.
+/// <c>/user/tikv</c>: opens the engines, then starts the actors that use them. If an engine fails or hangs, it isn't known what is durable.
+/// Then everything is stopped, both engines are closed and reopened, and every peer recovers. If a file is damaged, the engines stay
+/// closed, and the other stores serve without this one. On a node that keeps no data, only the actors that forward requests to the
+/// cluster run.
 /// <code>
 ///   Opening ──► Serving ──(an engine failed, or a part stopped)──► Stopping ──► Closing ──► Opening
 ///      └────────────────────────(a file is damaged)───────────────────────────────┴──► Damaged

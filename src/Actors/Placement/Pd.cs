@@ -35,7 +35,9 @@ internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> Incarnat
 /// </summary>
 internal sealed class Pd : UntypedPersistentActor, IWithTimers
 {
-    /// <summary>Asks PD to shut down and to persist its release, so that its successor doesn't have to wait for the lease to expire.</summary>
+    /// <summary>
+    /// Asks PD to shut down and to persist its release, so that its successor doesn't have to wait for the lease to expire.
+    /// </summary>
     public sealed class Release
     {
         public static readonly Release Instance = new();
@@ -98,7 +100,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private bool _isReleasing;
 
     /// <summary>
-    /// The number of the last event applied to <see cref="_state"/>. <c>LastSequenceNr</c> also counts events that are still being persisted.
+    /// The number of the last event applied to <see cref="_state"/>. <c>LastSequenceNr</c> also counts events that are still
+    /// being persisted.
     /// </summary>
     private long _appliedSequenceNr;
     private long _nextSnapshot;
@@ -124,10 +127,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     public static Props Props(PdSettings settings, PdRandom random)
     {
         var incarnation = Akka.Actor.Props.Create(() => new Pd(settings, random));
-        // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other would both restart at once,
-        // forever, and clients that retry after a timeout could always reach the one that has just been superseded.
+        // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other would both restart at
+        // once, forever, and clients that retry after a timeout could always reach the one that has just been superseded.
         return BackoffSupervisor.Props(
-            Backoff.OnStop(incarnation, "incarnation", settings.RestartBackoff, settings.RestartBackoffMax, randomFactor: 0.2, maxNrOfRetries: -1)
+            Backoff.OnStop(
+                incarnation, "incarnation", settings.RestartBackoff, settings.RestartBackoffMax, randomFactor: 0.2, maxNrOfRetries: -1)
                 .WithAutoReset(settings.RestartBackoffMax)
                 .WithDefaultStoppingStrategy()
                 .WithFinalStopMessage(message => message is Release));
@@ -158,8 +162,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>
-    /// Founds the cluster, unless this node's directory belongs to one: then its PD's state is in another meta group, and a second cluster would be
-    /// founded.
+    /// Founds the cluster, unless this node's directory belongs to one: then its PD's state is in another meta group, and a second cluster
+    /// would be founded.
     /// </summary>
     private void FoundCluster()
     {
@@ -169,8 +173,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             return;
         }
 
-        var why = $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, but this meta group has no state of that "
-            + "cluster's PD: check tikv.meta.members";
+        var why =
+            $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, but this meta group has no state of that "
+                + "cluster's PD: check tikv.meta.members";
         _state.RefuseRequests(why);
         _log.PdCannotStart(why);
     }
@@ -264,7 +269,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         }
 
         if (decision.StoreToProbe is { } address)
-            Context.ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName)).Tell(new StoreStatisticsRequest(), Self);
+            Context.ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName))
+                .Tell(new StoreStatisticsRequest(), Self);
         var sender = Sender;
         PersistThen(decision.Events, () =>
         {
@@ -311,7 +317,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         foreach (var ended in _state.TakeEndedOperators())
         {
             _endedOperators.Add(1, new("node", _settings.Config.Address), new("kind", ended.Goal.Kind), new("status", $"{ended.Status}"));
-            _log.OperatorEnded(ended.Goal.Kind, ended.Goal.RegionId, ended.Goal.Reason, $"{ended.Status}", ended.EndedAt - ended.Began, ended.Detail);
+            _log.OperatorEnded(
+                ended.Goal.Kind, ended.Goal.RegionId, ended.Goal.Reason, $"{ended.Status}", ended.EndedAt - ended.Began, ended.Detail);
         }
     }
 
@@ -323,8 +330,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _warnings = warnings;
     }
 
-    // Akka.Persistence labels a snapshot with the last sequence number, even if that event is still being persisted. So save a snapshot only when all
-    // events are applied.
+    // Akka.Persistence labels a snapshot with the last sequence number, even if that event is still being persisted. So save a snapshot
+    // only when all events are applied.
     private void SaveSnapshotIfDue()
     {
         if (_appliedSequenceNr < _nextSnapshot || _appliedSequenceNr < LastSequenceNr)
@@ -354,10 +361,14 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     // ---- Timestamps
 
-    /// <summary>The time by which everything in PD expires. It follows the timestamps, so it doesn't go back when the wall clock is set back.</summary>
+    /// <summary>
+    /// The time by which everything in PD expires. It follows the timestamps, so it doesn't go back when the wall clock is set back.
+    /// </summary>
     private long Time => _timestamps.TimeAt(_clock.Now, _clock.UnixMilliseconds);
 
-    /// <summary>Logs a warning if the wall clock is behind the timestamps by more than a window. After a restart, up to one window is normal.</summary>
+    /// <summary>
+    /// Logs a warning if the wall clock is behind the timestamps by more than a window. After a restart, up to one window is normal.
+    /// </summary>
     private void WarnIfClockIsBehind()
     {
         var behind = TimeSpan.FromMilliseconds(Time - _clock.UnixMilliseconds);

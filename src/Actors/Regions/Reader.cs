@@ -9,8 +9,8 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// Answers reads from an engine snapshot. The peer takes the snapshot after it has confirmed that the reads are linearizable. There are two pools of
-/// readers on two dispatchers, so a get never waits behind a scan.
+/// Answers reads from an engine snapshot. The peer takes the snapshot after it has confirmed that the reads are linearizable. There are two
+/// pools of readers on two dispatchers, so a get never waits behind a scan.
 /// </summary>
 internal sealed class Reader : UntypedActor
 {
@@ -30,7 +30,9 @@ internal sealed class Reader : UntypedActor
         _clock = clock;
     }
 
-    /// <param name="queues">Senders must add all reads and decisions to <see cref="StoreQueues.Reading"/> before they send them here.</param>
+    /// <param name="queues">
+    /// Senders must add all reads and decisions to <see cref="StoreQueues.Reading"/> before they send them here.
+    /// </param>
     public static Props Props(MonotonicClock clock, StoreQueues queues) =>
         Akka.Actor.Props.Create(() => new Reader(clock, queues));
 

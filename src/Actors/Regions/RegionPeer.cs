@@ -18,9 +18,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// One replica as an actor. It does the work that <see cref="PeerShell"/> asks for, with the journal, the store's actors and the network, and decides
-/// nothing itself. It recovers as every persistent actor does; its events are written by the store's <see cref="JournalWriter"/>. Its supervisor stops
-/// it on any failure; the store then decides whether to start a new incarnation.
+/// One replica as an actor. It does the work that <see cref="PeerShell"/> asks for, with the journal, the store's actors and the network,
+/// and decides nothing itself. It recovers as every persistent actor does; its events are written by the store's
+/// <see cref="JournalWriter"/>. Its supervisor stops it on any failure; the store then decides whether to start a new incarnation.
 /// </summary>
 internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 {
@@ -194,8 +194,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         _services.JournalWriter.Tell(new JournalWriter.Write(PersistenceId, _writerId, ++_lastSequenceNr, advanced), Self);
 
     /// <summary>
-    /// Builds the metadata itself, because <see cref="Eventsourced.SaveSnapshot"/> would use the last sequence number that was handed out. Recovery
-    /// would then skip the entries that the truncation keeps.
+    /// Builds the metadata itself, because <see cref="Eventsourced.SaveSnapshot"/> would use the last sequence number that was handed out.
+    /// Recovery would then skip the entries that the truncation keeps.
     /// </summary>
     void IPeerHost.SaveSnapshot(long sequenceNr, RaftTruncated snapshot)
     {
@@ -237,8 +237,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
 
     /// <summary>
-    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's thread, at the moment when the reads were found
-    /// to be linearizable, and before this actor can destroy or replace the data.
+    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's thread, at the
+    /// moment when the reads were found to be linearizable, and before this actor can destroy or replace the data.
     /// </summary>
     void IPeerHost.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
     {
@@ -302,7 +302,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
             var engine = services.Engines.Data;
             // Without the kind of keys, a split could separate the versions of a transactional key. The search is repeated later.
             if (!isSearch || !services.KnowsKeyKind)
-                return new RegionMeasured(region.RegionEpoch.Version, engine.EstimateSize(region.StartKey.Span, region.EndKey.Span), IsExact: false, []);
+                return new RegionMeasured(
+                    region.RegionEpoch.Version, engine.EstimateSize(region.StartKey.Span, region.EndKey.Span), IsExact: false, []);
             using var snapshot = engine.NewSnapshot();
             return SplitKeySearch.Run(snapshot, region, services.PeerConfig.Split, services.IsTransactional);
         }));

@@ -33,7 +33,8 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         _rate = new SnapshotRate(settings);
         var self = Self;
         _offers = new SnapshotOffers<IActorRef>(
-            engine, settings.ChunkTimeout, clusterId, storeId, (peer, message) => peer.Tell(message, self), new RegionLog(Context.GetLogger()));
+            engine, settings.ChunkTimeout, clusterId, storeId, (peer, message) => peer.Tell(message, self),
+            new RegionLog(Context.GetLogger()));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;

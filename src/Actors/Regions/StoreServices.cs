@@ -31,10 +31,14 @@ internal sealed record StoreServices
         set => _keyKind = value;
     }
 
-    /// <summary>Whether the cluster has transactional keys. If not, the column families for locks and versions don't contain transactional rows.</summary>
+    /// <summary>
+    /// Whether the cluster has transactional keys. If not, the column families for locks and versions don't contain transactional rows.
+    /// </summary>
     public bool HasTransactions => ApiVersion == APIVersion.V2 || KeyKind == KeyKind.Transactional;
 
-    /// <summary>False if the store can't tell transactional keys from raw ones yet. It may have got rows from other stores before it knows.</summary>
+    /// <summary>
+    /// False if the store can't tell transactional keys from raw ones yet. It may have got rows from other stores before it knows.
+    /// </summary>
     public bool KnowsKeyKind => ApiVersion != APIVersion.V1 || KeyKind != KeyKind.Unknown;
 
     /// <summary>Returns whether a region key with this first byte is transactional. Otherwise it is raw.</summary>
@@ -98,7 +102,9 @@ internal sealed record StoreServices
     /// <summary>The name of <see cref="Store"/> below <c>/user/tikv</c>. It is the same on all nodes.</summary>
     public required string ActorName { get; init; }
 
-    /// <summary>The links to other stores, by store id. If a peer finds no link, it drops its message and tells the store to create one.</summary>
+    /// <summary>
+    /// The links to other stores, by store id. If a peer finds no link, it drops its message and tells the store to create one.
+    /// </summary>
     public ConcurrentDictionary<ulong, IActorRef> Links { get; } = new();
 
     /// <summary>The host:port of the other stores, by store id.</summary>

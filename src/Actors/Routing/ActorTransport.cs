@@ -50,7 +50,8 @@ internal sealed class ActorTransport(
             delivery.TryMarkSent();
             response = isLocal
                 ? await gateway!.Ask<IRegionResponse>(new RoutedPart(request), Timeout.InfiniteTimeSpan, end.Token)
-                : await system.ActorSelection(NodePaths.Kv(system, address)).Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, end.Token);
+                : await system.ActorSelection(NodePaths.Kv(system, address))
+                    .Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, end.Token);
         }
         catch (OperationCanceledException) when (loss.IsCancellationRequested)
         {

@@ -20,7 +20,9 @@ internal interface IRegionCaller
 
 /// <inheritdoc/>
 /// <param name="patience">The time limit of one request, including all attempts.</param>
-/// <param name="end">When this token is cancelled, no more requests are sent, and callers get an <see cref="OperationCanceledException"/>.</param>
+/// <param name="end">
+/// When this token is cancelled, no more requests are sent, and callers get an <see cref="OperationCanceledException"/>.
+/// </param>
 internal sealed class RegionCaller(ActorTransport transport, TimeSpan patience, CancellationToken end) : IRegionCaller
 {
     // V1 leaves keys unchanged, because they are already region keys.

@@ -98,21 +98,26 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
     {
         ActorSelectionMessage { Elements.Length: > MaxSteps } => $"the path of the actor selection has more than {MaxSteps} elements",
         // Matching a wildcard takes exponential time for some patterns.
-        ActorSelectionMessage selection when selection.Elements.Any(e => e is SelectChildPattern) => "the actor selection contains a wildcard",
+        ActorSelectionMessage selection when selection.Elements.Any(e => e is SelectChildPattern) =>
+            "the actor selection contains a wildcard",
         // A node may only report on its own actors.
         DeathWatchNotification { Actor: IActorRefScope { IsLocal: true } } => "another node reports the end of an actor of this node",
-        Watch { Watcher: IActorRefScope { IsLocal: true } } or Unwatch { Watcher: IActorRefScope { IsLocal: true } } => "another node names an actor of this node as the watcher",
+        Watch { Watcher: IActorRefScope { IsLocal: true } } or Unwatch { Watcher: IActorRefScope { IsLocal: true } } =>
+            "another node names an actor of this node as the watcher",
         _ => null,
     };
 
     private SerializationException NotSent(object message) => new(
         $"{message.GetType()} cannot be sent to other nodes or persisted: "
-        + (_inner is null ? "bind a SerializerWithStringManifest to its type (docs/start/applications.md, \"Messages of your own\")" : $"{_name} is not allowed to serialize it"));
+        + (_inner is null
+            ? "bind a SerializerWithStringManifest to its type (docs/start/applications.md, \"Messages of your own\")"
+            : $"{_name} is not allowed to serialize it"));
 
     private SerializationException Refused(string manifest, string why)
     {
         const int shown = 100;
         var text = manifest.Length > shown ? manifest[..shown] + "..." : manifest;
-        return new SerializationException(string.Create(CultureInfo.InvariantCulture, $"serializer {Identifier}, manifest \"{text}\": {why}"));
+        return new SerializationException(
+            string.Create(CultureInfo.InvariantCulture, $"serializer {Identifier}, manifest \"{text}\": {why}"));
     }
 }

@@ -10,7 +10,8 @@ namespace TiKvActors.Actors.Serialization;
 public static class PortSecurity
 {
     private const string ActorProtocol = "akka.remote.dot-netty.tcp";
-    private const string Remedy = "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), or allow this with tikv.allow-plaintext = on";
+    private const string Remedy = "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), "
+        + "or allow this with tikv.allow-plaintext = on";
 
     /// <summary>Checks a port that has no TLS.</summary>
     /// <param name="system">The configuration of the node's actor system.</param>
@@ -34,7 +35,8 @@ public static class PortSecurity
         const string what = "the actor protocol's port";
         if (!tcp.GetBoolean("enable-ssl", false))
             CheckPlaintext(system, tcp.GetString("hostname", ""), what);
-        else if (!system.GetBoolean("tikv.allow-plaintext", false) && (tcp.GetBoolean("ssl.suppress-validation", false) || !tcp.GetBoolean("ssl.require-mutual-authentication", true)))
+        else if (!system.GetBoolean("tikv.allow-plaintext", false)
+            && (tcp.GetBoolean("ssl.suppress-validation", false) || !tcp.GetBoolean("ssl.require-mutual-authentication", true)))
             throw new ConfigurationException($"{what} would accept connections without a valid certificate. {Remedy}");
     }
 

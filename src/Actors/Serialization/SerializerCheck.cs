@@ -18,13 +18,16 @@ internal static class SerializerCheck
         var configured = system.Settings.Config.GetConfig("akka.actor.serializers").AsEnumerable()
             .Select(entry => (Name: entry.Key, Type: Type.GetType(entry.Value.GetString())));
         var setup = system.Settings.Setup.Get<SerializationSetup>();
-        var added = setup.HasValue ? setup.Value.CreateSerializers(system).Select(details => (Name: details.Alias, Type: (Type?)details.Serializer.GetType())) : [];
+        var added = setup.HasValue
+            ? setup.Value.CreateSerializers(system).Select(details => (Name: details.Alias, Type: (Type?)details.Serializer.GetType()))
+            : [];
         foreach (var (name, type) in configured.Concat(added))
         {
             if (type is not null && !type.IsSubclassOf(typeof(SerializerWithStringManifest)))
             {
                 throw new ConfigurationException(
-                    $"akka.actor.serializers.{name} = {type.FullName} is not allowed: any program that can reach the actor protocol's port could create objects of any type. "
+                    $"akka.actor.serializers.{name} = {type.FullName} is not allowed: "
+                    + "any program that can reach the actor protocol's port could create objects of any type. "
                     + "Use a SerializerWithStringManifest (docs/start/applications.md, \"Messages of your own\")");
             }
         }

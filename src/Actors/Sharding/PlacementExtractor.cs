@@ -3,11 +3,13 @@ using Akka.Cluster.Sharding;
 namespace TiKvActors.Actors.Sharding;
 
 /// <summary>
-/// Extracts ids for entities that are named by <see cref="PlacementShards.EntityId"/>. <see cref="ShardingEnvelope"/>s need no functions. A message
-/// for an id of another form becomes a dead letter.
+/// Extracts ids for entities that are named by <see cref="PlacementShards.EntityId"/>. <see cref="ShardingEnvelope"/>s need no functions. A
+/// message for an id of another form becomes a dead letter.
 /// </summary>
 /// <param name="entityId">Returns the entity's id, or null for a message that is not for an entity.</param>
-/// <param name="entityMessage">Returns the part of a message that the entity receives. Without it, the entity receives the whole message.</param>
+/// <param name="entityMessage">
+/// Returns the part of a message that the entity receives. Without it, the entity receives the whole message.
+/// </param>
 public sealed class PlacementExtractor(
     PlacementShards shards, Func<object, string?>? entityId = null, Func<object, object>? entityMessage = null) : IMessageExtractor
 {

@@ -23,8 +23,8 @@ internal static class ShardPlacement
         hosts.Where(h => h.Address == address && TakesShards(members, h.Address)).Select(h => (ShardHost<T>?)h).FirstOrDefault();
 
     /// <summary>
-    /// Returns the leader's host. If there is none, returns the host with the fewest shards among those that accept shards; among equals, the first
-    /// by address.
+    /// Returns the leader's host. If there is none, returns the host with the fewest shards among those that accept shards; among equals,
+    /// the first by address.
     /// </summary>
     /// <param name="leader">host:port of the leader's node; null if it isn't known.</param>
     /// <exception cref="InvalidOperationException">There are no hosts.</exception>
@@ -34,7 +34,9 @@ internal static class ShardPlacement
         ?? hosts.OrderByDescending(h => TakesShards(members, h.Address)).ThenBy(h => h.Shards)
             .ThenBy(h => h.Address, StringComparer.Ordinal).First();
 
-    /// <summary>Whether shards may move. They may not while a member joins, leaves or is unreachable, because leaders are about to change.</summary>
+    /// <summary>
+    /// Whether shards may move. They may not while a member joins, leaves or is unreachable, because leaders are about to change.
+    /// </summary>
     public static bool MayMove(IEnumerable<ShardMember> members) => members.All(m => m.IsSettled);
 
     private static bool TakesShards(IEnumerable<ShardMember> members, string address) =>
@@ -42,8 +44,8 @@ internal static class ShardPlacement
 }
 
 /// <summary>
-/// Keeps track of the shards for which a move to their leaders was requested. A request that can't be fulfilled in time is dropped, so that it has no
-/// effect on a later coordinator on this node.
+/// Keeps track of the shards for which a move to their leaders was requested. A request that can't be fulfilled in time is dropped, so that
+/// it has no effect on a later coordinator on this node.
 /// </summary>
 internal sealed class ShardMoves(TimeSpan timeout)
 {

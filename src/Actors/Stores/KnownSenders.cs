@@ -3,11 +3,13 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Decides whether a message that claims to be from a store is accepted. A second process with the store's identity, such as one on a copy of its
-/// directory, must neither vote nor acknowledge entries for the store. So while messages arrive from the store's registered address, those from other
-/// addresses are rejected.
+/// Decides whether a message that claims to be from a store is accepted. A second process with the store's identity, such as one on a copy
+/// of its directory, must neither vote nor acknowledge entries for the store. So while messages arrive from the store's registered address,
+/// those from other addresses are rejected.
 /// </summary>
-/// <param name="patience">How long the registered address has to be silent before another address is accepted, because the store may have moved.</param>
+/// <param name="patience">
+/// How long the registered address has to be silent before another address is accepted, because the store may have moved.
+/// </param>
 internal sealed class KnownSenders(TimeSpan patience)
 {
     private sealed class Known(Address from, string? registered)

@@ -14,8 +14,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Resolves locks that crashed clients have left in regions led by this store, before other transactions have to wait for them. It searches this
-/// store's own rows, which wakes no region. The primary lock of each transaction decides whether the transaction is abandoned.
+/// Resolves locks that crashed clients have left in regions led by this store, before other transactions have to wait for them. It searches
+/// this store's own rows, which wakes no region. The primary lock of each transaction decides whether the transaction is abandoned.
 /// </summary>
 internal sealed class LockCleaner : UntypedActor, IWithTimers
 {
@@ -27,8 +27,8 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private sealed record Cleaned(int Locks, Exception? Problem);
 
     /// <summary>
-    /// The maximum number of locks resolved in one run. So few fit into one log entry when they are rolled back together, however long their keys
-    /// are.
+    /// The maximum number of locks resolved in one run. So few fit into one log entry when they are rolled back together, however long
+    /// their keys are.
     /// </summary>
     private const int MaxLocks = 512;
 
@@ -85,7 +85,8 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 if (Find() is { Count: > 0 } abandoned)
                 {
                     _isCleaning = true;
-                    CleanAsync(abandoned).PipeTo(Self, success: n => new Cleaned(n, null), failure: e => new Cleaned(0, e.GetBaseException()));
+                    CleanAsync(abandoned)
+                        .PipeTo(Self, success: n => new Cleaned(n, null), failure: e => new Cleaned(0, e.GetBaseException()));
                 }
 
                 break;

@@ -13,8 +13,8 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Supervises peers and the actors that they share, and receives the messages that peers on other nodes send to them. Carries out the decisions of
-/// <see cref="StorePeers{TPeer}"/>. A failed peer has lost its position in the log, so only the supervisor may restart it.
+/// Supervises peers and the actors that they share, and receives the messages that peers on other nodes send to them. Carries out the
+/// decisions of <see cref="StorePeers{TPeer}"/>. A failed peer has lost its position in the log, so only the supervisor may restart it.
 /// </summary>
 internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, IStoreHost<IActorRef>
 {
@@ -39,7 +39,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected HibernatedPeers<IActorRef> _hibernated = null!;
 
     /// <summary>
-    /// A random id of this start of the store. When it changes, other stores know that promises kept only in the memory of the peers here are lost.
+    /// A random id of this start of the store. When it changes, other stores know that promises kept only in the memory of the peers here
+    /// are lost.
     /// </summary>
     private readonly ulong _incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 
@@ -61,7 +62,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         // Peers of a region, and members of the meta group, send several messages within an election timeout.
         _senders = new KnownSenders(2 * settings.Peer.Raft.ElectionTimeout);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
-            settings.Snapshot.MaxReceiving, settings.Snapshot.ChunkTimeout, StartReceiver, Context.Stop, (peer, failed) => peer.Tell(failed, Self));
+            settings.Snapshot.MaxReceiving, settings.Snapshot.ChunkTimeout, StartReceiver, Context.Stop,
+            (peer, failed) => peer.Tell(failed, Self));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -237,7 +239,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         }
     }
 
-    /// <summary>Sends a tick to the peers that need it. Skips the tick while the last one still waits, so that overload causes no elections.</summary>
+    /// <summary>
+    /// Sends a tick to the peers that need it. Skips the tick while the last one still waits, so that overload causes no elections.
+    /// </summary>
     private void Tick()
     {
         var now = _services.Clock.Now;
@@ -286,7 +290,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 $"they come from cluster {header.ClusterId}, but this store belongs to cluster {_services.ClusterId}",
             _ when header.GroupId != 0 && GroupId != 0 && header.GroupId != GroupId => "they come from another meta group",
             _ when header.ToStoreId != _services.StoreId =>
-                $"they are for store {header.ToStoreId}, but this is store {_services.StoreId}, which may have got the other store's address",
+                $"they are for store {header.ToStoreId}, but this is store {_services.StoreId}, "
+                    + "which may have got the other store's address",
             _ => null,
         };
         if (wrong is null)
@@ -297,8 +302,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     }
 
     /// <summary>
-    /// Returns whether a refusal has not been logged yet. The number of remembered refusals is limited, so that unknown senders can't fill the
-    /// memory.
+    /// Returns whether a refusal has not been logged yet. The number of remembered refusals is limited, so that unknown senders can't fill
+    /// the memory.
     /// </summary>
     protected bool IsNewRefusal(string text) => _refusedSenders.Count < 1000 && _refusedSenders.Add(text);
 
@@ -306,7 +311,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         if (!_services.Links.TryGetValue(storeId, out var link))
         {
-            var props = StoreLink.Props(HeaderTo(storeId), _actorName, _settings.Link, _services.Queues).WithDispatcher("tikv.dispatchers.store");
+            var props = StoreLink.Props(HeaderTo(storeId), _actorName, _settings.Link, _services.Queues)
+                .WithDispatcher("tikv.dispatchers.store");
             link = Context.ActorOf(props, $"link-{storeId}");
             _services.Links[storeId] = link;
             if (!_services.Addresses.ContainsKey(storeId))

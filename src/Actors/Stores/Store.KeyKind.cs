@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The part of the store that decides between raw and transactional keys. In API mode v1 a cluster has only one kind, because neither could tell its
-/// rows from the other's. The first write decides. PD records the kind, then this store records it, and only then the write is accepted. Other stores
-/// learn the kind with their next heartbeat, or at their own first write.
+/// The part of the store that decides between raw and transactional keys. In API mode v1 a cluster has only one kind, because neither could
+/// tell its rows from the other's. The first write decides. PD records the kind, then this store records it, and only then the write is
+/// accepted. Other stores learn the kind with their next heartbeat, or at their own first write.
 /// </summary>
 internal sealed partial class Store
 {
@@ -17,7 +17,9 @@ internal sealed partial class Store
     /// <param name="Kind">The kind that was chosen first, on any store.</param>
     public sealed record KeyKindKnown(KeyKind Kind);
 
-    /// <summary>The last sender of <see cref="ChooseKeyKind"/>. One is enough: there is only one gateway, and it asks again after a timeout.</summary>
+    /// <summary>
+    /// The last sender of <see cref="ChooseKeyKind"/>. One is enough: there is only one gateway, and it asks again after a timeout.
+    /// </summary>
     private IActorRef? _keyKindRequester;
 
     private bool MustLearnKeyKind => _services is { ApiVersion: APIVersion.V1, KeyKind: KeyKind.Unknown };

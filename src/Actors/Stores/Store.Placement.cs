@@ -14,8 +14,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The part of the store that talks to PD: identity, registration, the first region, heartbeats, and the addresses of other stores. Requests are
-/// repeated until PD answers. A store that has an identity serves its regions without waiting for PD.
+/// The part of the store that talks to PD: identity, registration, the first region, heartbeats, and the addresses of other stores.
+/// Requests are repeated until PD answers. A store that has an identity serves its regions without waiting for PD.
 /// </summary>
 internal sealed partial class Store
 {
@@ -256,8 +256,9 @@ internal sealed partial class Store
                 Timers.StartPeriodicTimer("ask", Ask.Instance, TimeSpan.Zero, _settings.Store.PdRetryInterval);
                 return true;
             case PutStoreResponse { ServedAt.Length: > 0 } response:
-                End($"{response.Header.Error.Message}. The directory {_node.Engines.Directory} of this node at {_address} has the same identity, "
-                    + "so it may be a copy. For a new store, start the node with an empty directory. To move the store, stop the other process first");
+                End($"{response.Header.Error.Message}. "
+                    + $"The directory {_node.Engines.Directory} of this node at {_address} has the same identity, so it may be a copy. "
+                    + "For a new store, start the node with an empty directory. To move the store, stop the other process first");
                 return true;
             case PutStoreResponse response:
                 OnRegistered(response);
@@ -280,8 +281,8 @@ internal sealed partial class Store
             case FirstPeerWritten written:
                 _peers.FirstWritten(written.RegionId, written.Start);
                 return true;
-            case RegionHeartbeatsResponse or StorePeersResponse or ChooseKeyKindResponse or IsBootstrappedResponse or GetAllStoresResponse or GetGCStateResponse
-                or StoreHeartbeatResponse or AllocIDResponse:
+            case RegionHeartbeatsResponse or StorePeersResponse or ChooseKeyKindResponse or IsBootstrappedResponse
+                or GetAllStoresResponse or GetGCStateResponse or StoreHeartbeatResponse or AllocIDResponse:
                 return true;
             default:
                 return StoresFile.IsWritten(message);
@@ -349,7 +350,9 @@ internal sealed partial class Store
     private bool IsRemoval(ResponseHeader header) =>
         header.ClusterId == _services.ClusterId && header.Error is { Type: ErrorType.StoreTombstone };
 
-    /// <summary>Stops the store for good because it was removed from the cluster. The node's owner is informed, and stops the node.</summary>
+    /// <summary>
+    /// Stops the store for good because it was removed from the cluster. The node's owner is informed, and stops the node.
+    /// </summary>
     private void EndRemoved(string why)
     {
         var directory = _node.Engines.Directory;
@@ -394,7 +397,8 @@ internal sealed partial class Store
             return;
         var engine = _services.Engines.Data;
         _slowWorker.Tell(new SlowWorker.Run(
-            $"writing the initial state of region {region.Id}", () => new FirstPeerWritten(region.Id, PeerStates.WriteFirst(engine, region, self))));
+            $"writing the initial state of region {region.Id}",
+            () => new FirstPeerWritten(region.Id, PeerStates.WriteFirst(engine, region, self))));
     }
 
     // ---- Other stores
@@ -402,7 +406,8 @@ internal sealed partial class Store
     protected override void AskForAddresses() => AskForStores();
 
     /// <summary>
-    /// Asks PD for the stores' addresses if a store sends from an unknown address. The store may have moved, and answers have to reach it there.
+    /// Asks PD for the stores' addresses if a store sends from an unknown address. The store may have moved,
+    /// and answers have to reach it there.
     /// </summary>
     protected override void HeardFrom(ulong storeId, bool isAccepted)
     {
@@ -419,7 +424,9 @@ internal sealed partial class Store
             AskForStores();
     }
 
-    /// <summary>Collects the heartbeats of this store's regions for one tick interval. Then the store sends them to PD in one message.</summary>
+    /// <summary>
+    /// Collects the heartbeats of this store's regions for one tick interval. Then the store sends them to PD in one message.
+    /// </summary>
     protected override void OnRegionHeartbeat(RegionHeartbeat heartbeat)
     {
         _heartbeats.Add(heartbeat);
@@ -446,8 +453,8 @@ internal sealed partial class Store
     }
 
     /// <summary>
-    /// Wakes hibernated peers that depend on a node which the Akka cluster reports as lost. The cluster may notice the loss earlier than this store,
-    /// whose own connection can hang without an error.
+    /// Wakes hibernated peers that depend on a node which the Akka cluster reports as lost. The cluster may notice the loss earlier than
+    /// this store, whose own connection can hang without an error.
     /// </summary>
     private void OnNodeLost(Address node)
     {

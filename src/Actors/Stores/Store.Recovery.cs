@@ -17,7 +17,8 @@ internal sealed partial class Store
     private void OnRecovery(StorePeersResponse wanted)
     {
         foreach (var region in wanted.Regions)
-            _services.Router.Find(region.RegionId)?.Tell(new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion), Self);
+            _services.Router.Find(region.RegionId)
+                ?.Tell(new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion), Self);
         foreach (var peer in wanted.GivenUp)
             _services.Router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), Self);
         foreach (var region in wanted.Created)
@@ -27,7 +28,8 @@ internal sealed partial class Store
             return;
         _currentRecoveryRequest = wanted.Number;
         var engine = _services.Engines.Data;
-        _slowWorker.Tell(new SlowWorker.Run("reading the regions for PD", () => new RegionsRead(wanted.Number, PeerStates.RegionsIn(engine))), Self);
+        _slowWorker.Tell(
+            new SlowWorker.Run("reading the regions for PD", () => new RegionsRead(wanted.Number, PeerStates.RegionsIn(engine))), Self);
     }
 
     /// <summary>Sends the regions in messages of limited size. A store without regions sends an empty one.</summary>

@@ -11,8 +11,8 @@ namespace TiKvActors.Actors.Stores;
 /// <code>
 ///   Joining (a new directory: cluster id and store id from PD) ──► Loading (states from disk) ──► Serving
 /// </code>
-/// A directory that already belongs to a store doesn't wait for PD. If a peer fails, only that peer stops. A failure of the journal is handled by the
-/// node.
+/// A directory that already belongs to a store doesn't wait for PD. If a peer fails, only that peer stops. A failure of the journal is
+/// handled by the node.
 /// </summary>
 internal sealed partial class Store : PeerSupervisor
 {

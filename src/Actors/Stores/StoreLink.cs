@@ -9,9 +9,9 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's <c>BatchRaftMessage</c> with an
-/// additional header). Raft tolerates lost messages, so nothing is acknowledged or repeated. As long as the store's address is unknown, the
-/// queue is bounded, and drops the oldest messages first.
+/// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's <c>BatchRaftMessage</c> with
+/// an additional header). Raft tolerates lost messages, so nothing is acknowledged or repeated. As long as the store's address is unknown,
+/// the queue is bounded, and drops the oldest messages first.
 /// </summary>
 internal sealed class StoreLink : UntypedActor
 {
@@ -30,7 +30,9 @@ internal sealed class StoreLink : UntypedActor
         public static readonly WantsSafeTs Instance = new();
     }
 
-    /// <summary>Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is <c>SentAt.Ticks</c>.</summary>
+    /// <summary>
+    /// Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is <c>SentAt.Ticks</c>.
+    /// </summary>
     public sealed record Probe(TimeSpan SentAt);
 
     private sealed class Flush

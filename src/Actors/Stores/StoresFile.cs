@@ -7,9 +7,9 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Keeps the addresses of the other stores, as PD last reported them, so that a store finds its peers without PD. They are in the file <c>stores</c>
-/// of the data directory (a <see cref="PlacementSnapshot"/> with only the stores). The file is only a hint, so it is always replaced as a whole and
-/// not synced.
+/// Keeps the addresses of the other stores, as PD last reported them, so that a store finds its peers without PD. They are in the file
+/// <c>stores</c> of the data directory (a <see cref="PlacementSnapshot"/> with only the stores). The file is only a hint, so it is always
+/// replaced as a whole and not synced.
 /// </summary>
 internal sealed class StoresFile
 {

@@ -8,7 +8,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// The state that the parts of one client share. Most of it is available only after PD has returned the cluster's id and API mode. Thread-safe.
+/// The state that the parts of one client share. Most of it is available only after PD has returned the cluster's id and API mode.
+/// Thread-safe.
 /// </summary>
 internal sealed class ClusterConnection : IAsyncDisposable
 {
@@ -54,7 +55,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     /// <exception cref="InvalidRequestException">The options are for a cluster of another API mode.</exception>
     public static async Task<ClusterConnection> OpenAsync(
-        IReadOnlyList<Endpoint> endpoints, Func<TikvClientOptions, ITransport> start, TikvClientOptions options, CancellationToken cancellation)
+        IReadOnlyList<Endpoint> endpoints, Func<TikvClientOptions, ITransport> start,
+        TikvClientOptions options, CancellationToken cancellation)
     {
         var connection = new ClusterConnection(endpoints, start, options);
         try
@@ -70,8 +72,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     }
 
     /// <summary>
-    /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The cluster's first write decides
-    /// that permanently.
+    /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The cluster's first write
+    /// decides that permanently.
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public async Task LearnKeyKindAsync(Call call)
@@ -100,7 +102,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
         if (options.ApiVersion is { } wanted && wanted != identity.ApiVersion)
             throw new InvalidRequestException(
-                $"the cluster's API mode is {identity.ApiVersion}, but the option ApiVersion is {wanted}: leave it out to use the cluster's mode");
+                $"the cluster's API mode is {identity.ApiVersion}, but the option ApiVersion is {wanted}: "
+                    + "leave it out to use the cluster's mode");
         var keys = new RawKeySpace(identity.ApiVersion, options.Keyspace);
         var txnKeys = new TxnKeySpace(identity.ApiVersion, options.Keyspace);
         _parts = new ClusterParts(

@@ -8,15 +8,15 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them, but the client begins with
-/// the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests must go to the leader of PD, and the other PD members
-/// name that leader. Thread-safe.
+/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them, but the client begins
+/// with the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests must go to the leader of PD, and the
+/// other PD members name that leader. Thread-safe.
 /// </summary>
 internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment) : IPdCalls
 {
     /// <summary>
-    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is about to
-    /// start.
+    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is
+    /// about to start.
     /// </summary>
     private const int MaxRefusedRounds = 4;
 
@@ -26,7 +26,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     public ulong ClusterId { get; private set; }
 
     /// <summary>Asks for the cluster's id and API mode.</summary>
-    /// <exception cref="ConnectionFailedException">No endpoint answered before the call's deadline, or all endpoints refuse connections.</exception>
+    /// <exception cref="ConnectionFailedException">
+    /// No endpoint answered before the call's deadline, or all endpoints refuse connections.
+    /// </exception>
     public async Task<GetClusterIdentityResponse> ConnectAsync(Call call)
     {
         var problems = new List<string>();
@@ -38,7 +40,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 if (call.Remaining == TimeSpan.Zero)
                     throw NoEndpointAnswered(problems);
                 var address = endpoint.ToString();
-                var answer = await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), environment.Options.PdAttemptTimeout)
+                var answer = await TryAsync<GetClusterIdentityResponse>(
+                    call, address, new GetClusterIdentityRequest(), environment.Options.PdAttemptTimeout)
                     .ConfigureAwait(false);
                 if (answer.Status == StatusCode.Unimplemented)
                     answer = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
@@ -141,22 +144,27 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// <returns>HOST:PORT of the leader; null if this PD does not know it.</returns>
     private async Task<string?> LeaderAsync(Call call, string address)
     {
-        var members = await TryAsync<GetMembersResponse>(call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+        var members = await TryAsync<GetMembersResponse>(
+            call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
         return AddressOfLeader(members.Response);
     }
 
     private static string? AddressOfLeader(GetMembersResponse? members) => AddressOf(members?.Leader?.ClientUrls.FirstOrDefault());
 
     /// <returns>HOST:PORT of the URL if it is one of the client's endpoints, otherwise null.</returns>
-    private string? ListedAddressOf(string url) => AddressOf(url) is { } address && endpoints.Any(e => e.ToString() == address) ? address : null;
+    private string? ListedAddressOf(string url) =>
+        AddressOf(url) is { } address && endpoints.Any(e => e.ToString() == address) ? address : null;
 
     private static string? AddressOf(string? url) =>
         url?.IndexOf("://", StringComparison.Ordinal) is >= 0 and var scheme ? url[(scheme + 3)..].TrimEnd('/') : null;
 
-    /// <summary>Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the stores.</summary>
+    /// <summary>
+    /// Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the stores.
+    /// </summary>
     private async Task<Answer<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
     {
-        var members = await TryAsync<GetMembersResponse>(call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+        var members = await TryAsync<GetMembersResponse>(
+            call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
         if (members.Response is not { Header.Error: null } response)
             return new(null, members.Problem ?? $"{address}: {members.Response!.Header.Error.Message}", members.Status);
         _current = AddressOfLeader(response) ?? address;

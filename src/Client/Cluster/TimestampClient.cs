@@ -6,8 +6,9 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that asked before it was sent; later
-/// callers are served by the next request. So a timestamp is always greater than every timestamp that PD issued before the call. Thread-safe.
+/// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that asked before it was
+/// sent; later callers are served by the next request. So a timestamp is always greater than every timestamp that PD issued before the
+/// call. Thread-safe.
 /// </summary>
 internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
 {
@@ -17,8 +18,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private volatile ClockReading? _latest;
 
     /// <summary>
-    /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is not a timestamp that PD has
-    /// issued, so it is only good for computing ages. 0 before the first answer.
+    /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is not a timestamp that
+    /// PD has issued, so it is only good for computing ages. 0 before the first answer.
     /// </summary>
     public ulong Estimate => _latest is not { } latest ? 0
         : (ulong)TimestampLayout.Compose(latest.Physical + (long)environment.Time.GetElapsedTime(latest.At).TotalMilliseconds, 0);

@@ -1,6 +1,8 @@
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>Runs work that continues after its caller got an answer, such as the removal of a committed transaction's locks. Thread-safe.</summary>
+/// <summary>
+/// Runs work that continues after its caller got an answer, such as the removal of a committed transaction's locks. Thread-safe.
+/// </summary>
 internal sealed class BackgroundWork
 {
     private readonly TaskCompletionSource _idle = new(TaskCreationOptions.RunContinuationsAsynchronously);

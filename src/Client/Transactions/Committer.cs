@@ -24,9 +24,9 @@ internal sealed class Committer
     private const int MutationOverheadBytes = 32;
 
     /// <summary>
-    /// How far a commit timestamp chosen by a store may be ahead of PD's time. Stores choose commit timestamps above every read that they have
-    /// served, and a client with a wrong timestamp may have read far in the future. Above this limit, the client gets the commit timestamp from PD.
-    /// Otherwise, the next snapshots would not contain the commit.
+    /// How far a commit timestamp chosen by a store may be ahead of PD's time. Stores choose commit timestamps above every read that they
+    /// have served, and a client with a wrong timestamp may have read far in the future. Above this limit, the client gets the commit
+    /// timestamp from PD. Otherwise, the next snapshots would not contain the commit.
     /// </summary>
     private static readonly ulong _maxCommitTsLead = (ulong)TimestampLayout.Compose(2000, 0);
 
@@ -49,7 +49,9 @@ internal sealed class Committer
     private ulong _minCommitTs;
     private ulong _maxCommitTs;
 
-    /// <param name="minCommitTs">A timestamp above all commits that happened before this commit began. 0: the committer gets one from PD.</param>
+    /// <param name="minCommitTs">
+    /// A timestamp above all commits that happened before this commit began. 0: the committer gets one from PD.
+    /// </param>
     /// <param name="keys">The keys to write, lock or check; at least one.</param>
     /// <param name="locks">The locks of a pessimistic transaction; null for an optimistic one.</param>
     public Committer(
@@ -68,7 +70,8 @@ internal sealed class Committer
                 _locked.Add(own.RequestKey);
         }
 
-        // An async commit is decided by its locks. A key that is only checked has none, so the other locks would not show that the check has failed.
+        // An async commit is decided by its locks. A key that is only checked has none, so the other locks would not show that the check
+        // has failed.
         _fitsAsyncCommit = _locked.Count == keys.Count && keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
     }
 
@@ -90,8 +93,8 @@ internal sealed class Committer
                 _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
             if (_fitsAsyncCommit)
                 _maxCommitTs = _minCommitTs + _maxCommitTsLead;
-            // Write the primary lock first. A client that finds another lock of this transaction looks for the primary lock. If there is none, the
-            // client finally rolls the transaction back.
+            // Write the primary lock first. A client that finds another lock of this transaction looks for the primary lock. If there is
+            // none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
             if (isPrimaryFirst)
                 await _cluster.Shares.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync).ConfigureAwait(false);
@@ -132,8 +135,8 @@ internal sealed class Committer
         var met = KeyErrors.LocksIn(response.Errors, call, _cluster.Keys);
         if (await _cluster.Locks.ClearAsync(call, met).ConfigureAwait(false) is { } inTheWay)
         {
-            // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could even cause a deadlock, because
-            // the other transaction may wait for this one's locks.
+            // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could even cause a deadlock,
+            // because the other transaction may wait for this one's locks.
             if (_locks is null && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
                 throw KeyErrors.ConflictWithLaterLock(inTheWay, _cluster.Keys);
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
@@ -151,8 +154,8 @@ internal sealed class Committer
             StartVersion = _startTs,
             LockTtl = _cluster.LockTtl(_startTs, _locks is null && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl),
             TxnSize = (ulong)_keys.Count,
-            // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version that was locked may be one above
-            // PD's last timestamp.
+            // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version that was locked may be
+            // one above PD's last timestamp.
             MinCommitTs = Math.Max(_minCommitTs, Math.Max(_startTs, _locks?.ForUpdateTs ?? 0) + 1),
             MaxCommitTs = _maxCommitTs,
             TryOnePc = isWhole,
@@ -198,8 +201,8 @@ internal sealed class Committer
         {
             while (true)
             {
-                // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot be committed at an earlier
-                // one.
+                // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot be committed at
+                // an earlier one.
                 var commitTs = Math.Max(await _cluster.TimestampAsync(call).ConfigureAwait(false), _minCommitTs);
                 var response = await _cluster.Router.SendAsync<CommitResponse>(call, _primary, () => new CommitRequest
                 {
@@ -241,8 +244,9 @@ internal sealed class Committer
     }
 
     /// <summary>
-    /// Handles the failure of a step. If an answer was lost that may have committed the transaction, its records in the cluster tell the outcome. If
-    /// they leave it open, the transaction is rolled back, so that late requests have no effect. Throws unless the transaction is committed.
+    /// Handles the failure of a step. If an answer was lost that may have committed the transaction, its records in the cluster tell the
+    /// outcome. If they leave it open, the transaction is rolled back, so that late requests have no effect. Throws unless the transaction
+    /// is committed.
     /// </summary>
     /// <returns>The commit timestamp, if the transaction is committed after all.</returns>
     private async Task<ulong> RecoverFromFailureAsync(Call step, Exception failure)
@@ -255,7 +259,8 @@ internal sealed class Committer
         }
         else if (failure is OperationCanceledException)
             _cluster.Background.Run(async () => ResolveLocks(
-                await _cluster.Locks.DecideAsync(StartBackgroundCall("looking up the outcome of a cancelled commit"), _primary, _startTs).ConfigureAwait(false)));
+                await _cluster.Locks.DecideAsync(
+                    StartBackgroundCall("looking up the outcome of a cancelled commit"), _primary, _startTs).ConfigureAwait(false)));
         else if (ResolveLocks(await DecideAsync(step, failure).ConfigureAwait(false)) is { } commitTs)
             return commitTs;
         else if (failure is UndeterminedException)

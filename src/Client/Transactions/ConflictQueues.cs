@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Queues the transactions of this client that have lost a conflict over a key. They run one after the other, so each of them commits at its second
-/// attempt. If they all ran at once, they would conflict again and again. Thread-safe.
+/// Queues the transactions of this client that have lost a conflict over a key. They run one after the other, so each of them commits at
+/// its second attempt. If they all ran at once, they would conflict again and again. Thread-safe.
 /// </summary>
 internal sealed class ConflictQueues
 {

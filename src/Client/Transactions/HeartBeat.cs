@@ -34,7 +34,8 @@ internal sealed class HeartBeat : IDisposable
             await pause.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (end.IsCancellationRequested)
                 return;
-            // Start the next interval before this heartbeat. If the heartbeat fails only after the whole interval, the next one is sent at once.
+            // Start the next interval before this heartbeat. If the heartbeat fails only after the whole interval,
+            // the next one is sent at once.
             pause = Task.Delay(interval, _cluster.Time, end);
             try
             {

@@ -28,7 +28,8 @@ internal static class KeyErrors
         { Conflict: { } conflict } => new WriteConflictException(
             conflict.Reason == WriteConflict.Types.Reason.SelfRolledBack
                 ? "another client rolled the transaction back, because its locks had expired: run it again"
-                : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at {conflict.StartTs}: run this one again",
+                : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at {conflict.StartTs}: "
+                    + "run this one again",
             UserKey(conflict.Key, keys), conflict.ConflictCommitTs),
         { AlreadyExist.Key: var key } => Exists(key, keys),
         // The only assertion that this client makes is that a key is absent.
@@ -44,7 +45,8 @@ internal static class KeyErrors
             "a lock of the transaction has expired, and another client removed it: run the transaction again"),
         _ when BelowSafePoint.Is(error.Abort) => new SnapshotTooOldException(
             $"the snapshot is too old ({error.Abort}): begin again with a new one"),
-        { Retryable.Length: > 0 } => new TxnAbortedException($"the store could not carry out the request ({error.Retryable}): run the transaction again"),
+        { Retryable.Length: > 0 } =>
+            new TxnAbortedException($"the store could not carry out the request ({error.Retryable}): run the transaction again"),
         _ => call.Refused(error.Abort.Length > 0 ? error.Abort : error.ToString()),
     };
 

@@ -17,7 +17,9 @@ internal sealed class LockResolver
 
     public LockResolver(TxnCluster cluster) => (_cluster, _transactions) = (cluster, new TransactionResolver(ResolveInBackground));
 
-    /// <summary>Handles the locks that a read has found. The caller can then try again, with the updated <paramref name="passed"/>.</summary>
+    /// <summary>
+    /// Handles the locks that a read has found. The caller can then try again, with the updated <paramref name="passed"/>.
+    /// </summary>
     public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, PassedLocks passed)
     {
         LockInfo? inTheWay = null;
@@ -52,24 +54,27 @@ internal sealed class LockResolver
     }
 
     /// <summary>
-    /// Remembers a lock as the reason of a failed attempt. If the call's time is over before the next attempt is answered, its exception names the
-    /// lock.
+    /// Remembers a lock as the reason of a failed attempt. If the call's time is over before the next attempt is answered, its exception
+    /// names the lock.
     /// </summary>
     public void NoteLock(Call call, LockInfo met) => call.Failed(Problem.Locked, KeyErrors.Describe(met, _cluster.Keys));
 
     /// <summary>Finds out whether a transaction is committed. If its records and locks leave that open, rolls it back.</summary>
-    /// <exception cref="UndeterminedException">The transaction began so long ago that its records may have been removed by garbage collection.</exception>
+    /// <exception cref="UndeterminedException">
+    /// The transaction began so long ago that its records may have been removed by garbage collection.
+    /// </exception>
     public async Task<TxnStatus> DecideAsync(Call call, ByteString primary, ulong startTs)
     {
         var asked = new LockInfo { PrimaryLock = primary, LockVersion = startTs };
         var status = await _transactions.CheckAsync(new Requests(_cluster, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
             .ConfigureAwait(false);
-        // Garbage collection removes the record of a committed transaction once other transactions have written the key. A missing record then proves
-        // nothing.
+        // Garbage collection removes the record of a committed transaction once other transactions have written the key. A missing record
+        // then proves nothing.
         if (status.State != TxnState.Committed && _cluster.SafePoints.MayBeCollected(startTs)
             && startTs < await _cluster.GcSafePointAsync(call).ConfigureAwait(false))
             throw new UndeterminedException(
-                $"the transaction that began at {startTs} is older than the GC safe point, so its outcome may no longer be stored: read its keys");
+                $"the transaction that began at {startTs} is older than the GC safe point, "
+                    + "so its outcome may no longer be stored: read its keys");
         return status;
     }
 

@@ -1,10 +1,12 @@
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// The timestamps at which this client still reads: those of open transactions, of running scans, and of snapshots that were read recently. The
-/// caller passes in the current time. Thread-safe.
+/// The timestamps at which this client still reads: those of open transactions, of running scans, and of snapshots that were read recently.
+/// The caller passes in the current time. Thread-safe.
 /// </summary>
-/// <param name="idleLimit">How long a snapshot counts as open after its last read. There is a limit because many snapshots are never disposed of.</param>
+/// <param name="idleLimit">
+/// How long a snapshot counts as open after its last read. There is a limit because many snapshots are never disposed of.
+/// </param>
 /// <param name="maxHold">How long a transaction counts as open. One that lasts longer was probably forgotten.</param>
 internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
 {

@@ -76,7 +76,9 @@ internal sealed class PessimisticLocks : IDisposable
         ShareItem.Of(keys),
         share => new PessimisticRollbackRequest { StartVersion = _startTs, ForUpdateTs = forUpdateTs, Keys = { share } }));
 
-    /// <summary>Waits for the last release. If it were late, it would also remove a new lock that this transaction has taken on the same key.</summary>
+    /// <summary>
+    /// Waits for the last release. If it were late, it would also remove a new lock that this transaction has taken on the same key.
+    /// </summary>
     private async Task ReleasedAsync(Call call)
     {
         if (_released.IsCompleted)
@@ -100,14 +102,15 @@ internal sealed class PessimisticLocks : IDisposable
         private readonly long _begin = locks._cluster.Time.GetTimestamp();
 
         /// <summary>
-        /// The timestamp as of which the keys are locked. It starts as the snapshot's, because usually no other transaction has written since.
+        /// The timestamp as of which the keys are locked. It starts as the snapshot's, because usually no other transaction has
+        /// written since.
         /// </summary>
         public ulong ForUpdateTs { get; set; } = locks._startTs;
 
         /// <summary>
-        /// True if a request that has waited for a key gets the lock even if the key was written in the meantime, together with the new value.
-        /// Otherwise, every commit would wake all waiting transactions one after the other, only to let them start again. Stores support this for
-        /// single keys only.
+        /// True if a request that has waited for a key gets the lock even if the key was written in the meantime, together with the new
+        /// value. Otherwise, every commit would wake all waiting transactions one after the other, only to let them start again. Stores
+        /// support this for single keys only.
         /// </summary>
         public bool IsForced { get; } = latest && keys.Count == 1;
 
@@ -164,8 +167,8 @@ internal sealed class PessimisticLocks : IDisposable
                 throw new LockTimeoutException(
                     $"{KeyErrors.Describe(inTheWay, _cluster.Keys)}, which did not release it within {wait!.Value.TotalSeconds:0.###} s: "
                         + "try again, or wait longer");
-            // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store answered quickly, pause first,
-            // to avoid flooding it.
+            // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store answered quickly,
+            // pause first, to avoid flooding it.
             if (_cluster.Time.GetElapsedTime(asked) < storeWait / 2)
                 await part.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
             return share;
@@ -211,7 +214,7 @@ internal sealed class PessimisticLocks : IDisposable
 /// <summary>A pessimistic lock that a transaction has taken.</summary>
 /// <param name="Value">The value of the key; null if the key is absent.</param>
 /// <param name="ForcedAt">
-/// The timestamp of a lock that was taken in spite of newer writes; otherwise 0. The transaction relies on a lock with exactly this timestamp. A
-/// delayed request may have taken a lock with another one, after even newer writes.
+/// The timestamp of a lock that was taken in spite of newer writes; otherwise 0. The transaction relies on a lock with exactly this
+/// timestamp. A delayed request may have taken a lock with another one, after even newer writes.
 /// </param>
 internal readonly record struct TakenLock(ByteString? Value, ulong ForcedAt = 0);

@@ -7,8 +7,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Tells PD the oldest timestamp at which this client still reads, so that garbage collection keeps the versions that it needs. There is one barrier
-/// for the whole client, which expires if the client dies. Short transactions are never registered. Thread-safe.
+/// Tells PD the oldest timestamp at which this client still reads, so that garbage collection keeps the versions that it needs. There is
+/// one barrier for the whole client, which expires if the client dies. Short transactions are never registered. Thread-safe.
 /// </summary>
 internal sealed class SafePointKeeper
 {
@@ -53,8 +53,8 @@ internal sealed class SafePointKeeper
     public void Release(ulong timestamp) => _open.Release(timestamp);
 
     /// <summary>
-    /// Records a read of a snapshot. It keeps the snapshot open for some time, even if nothing else holds its timestamp. Recent snapshots are
-    /// ignored: most of them end before they would have to be registered.
+    /// Records a read of a snapshot. It keeps the snapshot open for some time, even if nothing else holds its timestamp. Recent snapshots
+    /// are ignored: most of them end before they would have to be registered.
     /// </summary>
     public void Read(ulong timestamp)
     {
@@ -65,8 +65,8 @@ internal sealed class SafePointKeeper
     }
 
     /// <summary>
-    /// Returns whether garbage collection may have passed a timestamp, even if it is held. A client that was suspended may have missed the time to
-    /// register, which only the machine's clock shows.
+    /// Returns whether garbage collection may have passed a timestamp, even if it is held. A client that was suspended may have missed the
+    /// time to register, which only the machine's clock shows.
     /// </summary>
     public bool MayBeCollected(ulong timestamp)
     {

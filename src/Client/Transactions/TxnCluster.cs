@@ -57,12 +57,15 @@ internal sealed class TxnCluster
     public async Task<ulong> GcSafePointAsync(Call call) =>
         (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false)).GcState.GcSafePoint;
 
-    /// <summary>Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no timestamp yet.</summary>
+    /// <summary>
+    /// Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no timestamp yet.
+    /// </summary>
     public ValueTask<ulong> ApproximateNowAsync(Call call) =>
         _connection.Timestamps.Estimate is not 0 and var now ? new(now) : new(TimestampAsync(call));
 
     /// <summary>
-    /// Returns the TTL for a lock that should last for <paramref name="ttl"/> from now on. If the transaction is very old, the TTL is limited.
+    /// Returns the TTL for a lock that should last for <paramref name="ttl"/> from now on. If the transaction is very old,
+    /// the TTL is limited.
     /// </summary>
     /// <returns>The TTL in milliseconds, counted from <paramref name="startTimestamp"/>.</returns>
     public ulong LockTtl(ulong startTimestamp, TimeSpan ttl)

@@ -28,7 +28,9 @@ internal sealed class BufferedKey(ByteString requestKey)
     /// <summary>The index of the key's last record in the buffer's undo log; negative if there is none.</summary>
     public int UndoIndex { get; set; } = -1;
 
-    /// <summary>Reads the key without asking a store. This works if the transaction has written the key or holds a pessimistic lock on it.</summary>
+    /// <summary>
+    /// Reads the key without asking a store. This works if the transaction has written the key or holds a pessimistic lock on it.
+    /// </summary>
     public bool TryRead(out ByteString? value)
     {
         value = Op is Op.Put or Op.Insert ? Value : IsWritten ? null : LockedValue;
@@ -60,8 +62,8 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     public IReadOnlyCollection<BufferedKey> Keys => _keys;
 
     /// <summary>
-    /// The key whose record decides about the whole transaction: the first one that was added. It remains the same even if that write is undone,
-    /// because the application may already know it. Null: no key was added.
+    /// The key whose record decides about the whole transaction: the first one that was added. It remains the same even if that write is
+    /// undone, because the application may already know it. Null: no key was added.
     /// </summary>
     public ByteString? Primary { get; private set; }
 
@@ -97,7 +99,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         own.Value = ByteString.Empty;
     }
 
-    /// <summary>Adds a key that is locked and not written. The commit makes sure that no other transaction has written it since the snapshot.</summary>
+    /// <summary>
+    /// Adds a key that is locked and not written. The commit makes sure that no other transaction has written it since the snapshot.
+    /// </summary>
     /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
     public BufferedKey Lock(ByteString requestKey) => Find(requestKey) ?? AddForChange(requestKey, 0);
 
@@ -125,7 +129,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         return _lastMark = _undoLog.Count;
     }
 
-    /// <summary>Restores the state of the keys at the mark. Pessimistic locks and the primary key remain. Later marks become invalid.</summary>
+    /// <summary>
+    /// Restores the state of the keys at the mark. Pessimistic locks and the primary key remain. Later marks become invalid.
+    /// </summary>
     public void Restore(int mark)
     {
         for (var i = _undoLog!.Count - 1; i >= mark; i--)

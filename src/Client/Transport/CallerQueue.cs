@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Runs callers and senders from the thread pool's global queue, which keeps their order. The continuations of an ordinary task have no such order: they
-/// go to the local queue of the thread that completes it.
+/// Runs callers and senders from the thread pool's global queue, which keeps their order. The continuations of an ordinary task have no
+/// such order: they go to the local queue of the thread that completes it.
 /// </summary>
 internal sealed class CallerQueue : ICallerQueue
 {
@@ -16,7 +16,8 @@ internal sealed class CallerQueue : ICallerQueue
     private long _lastBegin;
 
     public void AddCaller(Action resume) =>
-        ThreadPool.UnsafeQueueUserWorkItem(static turn => turn.Queue.RunTurn(turn.Resume), (Queue: this, Resume: resume), preferLocal: false);
+        ThreadPool.UnsafeQueueUserWorkItem(
+            static turn => turn.Queue.RunTurn(turn.Resume), (Queue: this, Resume: resume), preferLocal: false);
 
     public void AddSender(Action send) => ThreadPool.UnsafeQueueUserWorkItem(RunSender, send, preferLocal: false);
 

@@ -10,10 +10,14 @@ namespace TiKvActors.Client.Transport;
 /// <summary>Opens gRPC channels to the ports of nodes, with the client's TLS. Thread-safe.</summary>
 internal sealed class GrpcConnector : IDisposable
 {
-    /// <summary>The initial HTTP/2 window of a stream. With a smaller one, large answers would have to wait for the window to grow.</summary>
+    /// <summary>
+    /// The initial HTTP/2 window of a stream. With a smaller one, large answers would have to wait for the window to grow.
+    /// </summary>
     private const int StreamWindowBytes = 4 << 20;
 
-    /// <summary>A dead connection is detected after the sum of these two times. TiKV and PD reject clients that ping much more often.</summary>
+    /// <summary>
+    /// A dead connection is detected after the sum of these two times. TiKV and PD reject clients that ping much more often.
+    /// </summary>
     private static readonly TimeSpan _keepAliveDelay = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _keepAliveTimeout = TimeSpan.FromSeconds(3);
 
@@ -96,8 +100,8 @@ internal sealed class GrpcConnector : IDisposable
 
     private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
     {
-        // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system would go on sending the requests
-        // of an abandoned connection, and a put could arrive after later ones.
+        // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system would go on sending the
+        // requests of an abandoned connection, and a put could arrive after later ones.
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, LingerState = new LingerOption(true, 0) };
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(_options.SilenceTimeout);

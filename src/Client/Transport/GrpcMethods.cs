@@ -11,7 +11,9 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>A request that is sent as a unary call.</summary>
-/// <param name="Delivery">Notes that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.</param>
+/// <param name="Delivery">
+/// Notes that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.
+/// </param>
 internal sealed record UnaryRequest(IMessage Message, Delivery Delivery);
 
 /// <summary>The gRPC methods of all requests that are sent as unary calls, and the two streams.</summary>
@@ -25,9 +27,12 @@ internal static class GrpcMethods
     public static Method<TsoRequest, TsoResponse> Tso { get; } =
         Stream(PdpbReflection.Descriptor.Services[0], "Tso", TsoRequest.Parser, TsoResponse.Parser);
 
-    /// <summary>gRPC's own health service. The content of the messages does not matter: any answer shows that the server is running.</summary>
+    /// <summary>
+    /// gRPC's own health service. The content of the messages does not matter: any answer shows that the server is running.
+    /// </summary>
     public static Method<byte[], byte[]> Health { get; } =
-        new(MethodType.Unary, "grpc.health.v1.Health", "Check", Marshallers.Create<byte[]>(b => b, b => b), Marshallers.Create<byte[]>(b => b, b => b));
+        new(MethodType.Unary, "grpc.health.v1.Health", "Check", Marshallers.Create<byte[]>(b => b, b => b),
+            Marshallers.Create<byte[]>(b => b, b => b));
 
     /// <exception cref="ArgumentException">No service has a method for this message.</exception>
     public static Method<UnaryRequest, IMessage> Of(IMessage request) => _unary.TryGetValue(request.GetType(), out var method)
@@ -48,7 +53,8 @@ internal static class GrpcMethods
             methods.Add(request, new Method<UnaryRequest, IMessage>(
                 MethodType.Unary, method.Service.FullName, method.Name,
                 new Marshaller<UnaryRequest>(Serialize, _ => throw new NotSupportedException()),
-                new Marshaller<IMessage>((_, _) => throw new NotSupportedException(), context => Deserialize(method.OutputType.Parser, context))));
+                new Marshaller<IMessage>(
+                    (_, _) => throw new NotSupportedException(), context => Deserialize(method.OutputType.Parser, context))));
         }
 
         return methods.ToFrozenDictionary();

@@ -8,8 +8,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Sends requests by gRPC. Each store has a separate connection for each kind of request, so that gets wait neither for writes nor for scans. A PD
-/// endpoint has a single connection.
+/// Sends requests by gRPC. Each store has a separate connection for each kind of request, so that gets wait neither for writes nor for
+/// scans. A PD endpoint has a single connection.
 /// </summary>
 internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 {
@@ -41,9 +41,10 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         return streamed.Task;
     }
 
-    public async Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt) => request is TsoRequest timestamps
-        ? await PdAt(address).Timestamps.AskAsync(timestamps, attempt).ConfigureAwait(false)
-        : await PdAt(address).Connection.CallAsync(request, delivery, attempt).ConfigureAwait(false);
+    public async Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt) =>
+        request is TsoRequest timestamps
+            ? await PdAt(address).Timestamps.AskAsync(timestamps, attempt).ConfigureAwait(false)
+            : await PdAt(address).Connection.CallAsync(request, delivery, attempt).ConfigureAwait(false);
 
     public async ValueTask DisposeAsync()
     {

@@ -10,8 +10,9 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// A connection to one store for one kind of requests, with a <c>BatchCommands</c> stream. Requests that arrive while a batch is being written are
-/// sent together in the next batch. When the stream ends, all unanswered requests fail at once, and the next request opens a new stream. Thread-safe.
+/// A connection to one store for one kind of requests, with a <c>BatchCommands</c> stream. Requests that arrive while a batch is being
+/// written are sent together in the next batch. When the stream ends, all unanswered requests fail at once, and the next request opens a
+/// new stream. Thread-safe.
 /// </summary>
 internal sealed class StoreConnection : IAsyncDisposable
 {
@@ -44,8 +45,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     private int _isWatched;
 
     /// <param name="isPipelined">
-    /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This suits point reads. Writes are
-    /// faster in large batches, because the writes of a batch share a log entry.
+    /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This suits point reads.
+    /// Writes are faster in large batches, because the writes of a batch share a log entry.
     /// </param>
     public StoreConnection(GrpcConnector connector, string address, TikvClientOptions options, ICallerQueue callers, bool isPipelined)
     {
@@ -59,9 +60,12 @@ internal sealed class StoreConnection : IAsyncDisposable
     private bool HasWaitingRequests => Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
 
     private bool HasFullBatch => Volatile.Read(ref _queued) >= Math.Min(
-        _options.MaxBatchRequests, _isPipelined ? Math.Max(MinPipelinedBatch, Volatile.Read(ref _inProgress) / PipelinedBatches) : int.MaxValue);
+        _options.MaxBatchRequests,
+        _isPipelined ? Math.Max(MinPipelinedBatch, Volatile.Read(ref _inProgress) / PipelinedBatches) : int.MaxValue);
 
-    /// <summary>Sends a request in a batch. If the request fills the batch, the calling thread starts to write it, without blocking.</summary>
+    /// <summary>
+    /// Sends a request in a batch. If the request fills the batch, the calling thread starts to write it, without blocking.
+    /// </summary>
     public void Send(StreamedRequest request)
     {
         Interlocked.Increment(ref _inProgress);
@@ -166,10 +170,13 @@ internal sealed class StoreConnection : IAsyncDisposable
             failure = e;
         }
 
-        Fail(_isClosed ? Closed() : connection.Unreachable(failure ?? new IOException("the stream has ended")), includingWaiting: !isConnected);
+        Fail(_isClosed ? Closed() : connection.Unreachable(failure ?? new IOException("the stream has ended")),
+            includingWaiting: !isConnected);
     }
 
-    /// <summary>Lets the callers that have just been answered add their next requests. Completes earlier if one of them fills the batch.</summary>
+    /// <summary>
+    /// Lets the callers that have just been answered add their next requests. Completes earlier if one of them fills the batch.
+    /// </summary>
     private Task GatherAsync()
     {
         var gathered = new TaskCompletionSource();
@@ -185,7 +192,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     {
         var batch = new BatchCommandsRequest();
         var bytes = 0L;
-        while (batch.RequestIds.Count < _options.MaxBatchRequests && bytes < _options.MaxBatchBytes && _waiting.Reader.TryRead(out var next))
+        while (batch.RequestIds.Count < _options.MaxBatchRequests && bytes < _options.MaxBatchBytes
+            && _waiting.Reader.TryRead(out var next))
         {
             Interlocked.Decrement(ref _queued);
             if (!next.Delivery.TryMarkSent())
@@ -229,7 +237,8 @@ internal sealed class StoreConnection : IAsyncDisposable
                 request.Succeed(response);
             else
                 request.Fail(new NodeUnreachableException(
-                    _address, $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: does it run another version?"));
+                    _address,
+                    $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: does it run another version?"));
         }
     }
 
@@ -278,7 +287,8 @@ internal sealed class StoreConnection : IAsyncDisposable
         // Replace the connection: a dead one may stay open for a long time.
         var silent = _connection;
         _connection = new GrpcConnection(_connector, _address);
-        silent.Close(string.Create(CultureInfo.InvariantCulture, $"gave no sign of life for {_options.SilenceTimeout.TotalSeconds:0.###} s"));
+        silent.Close(
+            string.Create(CultureInfo.InvariantCulture, $"gave no sign of life for {_options.SilenceTimeout.TotalSeconds:0.###} s"));
         if (_isClosed)
             _connection.Dispose();
     }

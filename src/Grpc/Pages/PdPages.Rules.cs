@@ -22,7 +22,9 @@ internal sealed partial class PdPages
         [LabelOperator.NotExists] = "notExists",
     };
 
-    /// <summary>The fields of PD's rules that have no counterpart here. To ignore one would place replicas where the caller doesn't want them.</summary>
+    /// <summary>
+    /// The fields of PD's rules that have no counterpart here. To ignore one would place replicas where the caller doesn't want them.
+    /// </summary>
     private static readonly string[] _unsupportedRuleFields = ["location_labels", "isolation_level", "is_witness", "delete_by_id_prefix"];
 
     private void MapRules(RouteGroupBuilder api)
@@ -34,12 +36,15 @@ internal sealed partial class PdPages
         api.MapGet("/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, async page =>
             Json(Describe((await RulesAsync(page, group)).FirstOrDefault(r => r.Rule.Id == id) ?? throw NoRule(group, id)))));
         api.MapPost("/config/rule", (JsonElement body, CancellationToken c) => AnswerAsync(c, page => ChangeRulesAsync(page, [body])));
-        api.MapPost("/config/rules/batch", (JsonElement body, CancellationToken c) => AnswerAsync(c, page => body.ValueKind == JsonValueKind.Array
-            ? ChangeRulesAsync(page, body.EnumerateArray())
-            : throw Invalid("the body must be a list of rules")));
-        api.MapDelete("/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, page => group == RuleGroup
-            ? ChangeAsync<ChangePlacementRuleResponse>(page, new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true })
-            : throw NoRule(group, id)));
+        api.MapPost(
+            "/config/rules/batch", (JsonElement body, CancellationToken c) => AnswerAsync(c, page => body.ValueKind == JsonValueKind.Array
+                ? ChangeRulesAsync(page, body.EnumerateArray())
+                : throw Invalid("the body must be a list of rules")));
+        api.MapDelete(
+            "/config/rule/{group}/{id}", (string group, string id, CancellationToken c) => AnswerAsync(c, page => group == RuleGroup
+                ? ChangeAsync<ChangePlacementRuleResponse>(
+                    page, new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true })
+                : throw NoRule(group, id)));
     }
 
     private static Exception NoRule(string group, string id) => NotFound($"there is no placement rule {id} in group {group}");
@@ -63,7 +68,8 @@ internal sealed partial class PdPages
     {
         var requests = changes.Select(ParseRuleChange).ToList();
         await CheckRegionKeysAsync(page, requests.SelectMany(r => new[] { r.Rule.StartKey, r.Rule.EndKey }));
-        // pd-ctl saves all rules that it has loaded. Those that are unchanged are left alone, among them the default rule, which can't be changed.
+        // pd-ctl saves all rules that it has loaded. Those that are unchanged are left alone, among them the default rule,
+        // which can't be changed.
         var shown = (await RulesAsync(page, RuleGroup)).ToDictionary(r => r.Rule.Id, r => new PlacementRule(r.Rule) { Count = r.Replicas });
         foreach (var request in requests)
         {
@@ -90,7 +96,8 @@ internal sealed partial class PdPages
         };
 
         static bool IsSet(JsonElement value) =>
-            value.ValueKind is not (JsonValueKind.Undefined or JsonValueKind.Null or JsonValueKind.False) && value.ToString() is not ("" or "[]");
+            value.ValueKind is not (JsonValueKind.Undefined or JsonValueKind.Null or JsonValueKind.False)
+            && value.ToString() is not ("" or "[]");
     }
 
     private static PlacementRule ParseRule(JsonElement body) => new()

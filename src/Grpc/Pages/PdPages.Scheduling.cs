@@ -36,10 +36,12 @@ internal sealed partial class PdPages
     {
         api.MapGet("/regions/check/{name}", (string name, CancellationToken c) => _checks.TryGetValue(name, out var problem)
             ? AnswerAsync(c, page => ListAsync(page, new ListRegionsRequest { Problem = problem }))
-            : Task.FromResult(Json($"unknown check {name}: use one of {string.Join(", ", _checks.Keys)}", StatusCodes.Status400BadRequest)));
+            : Task.FromResult(
+                Json($"unknown check {name}: use one of {string.Join(", ", _checks.Keys)}", StatusCodes.Status400BadRequest)));
         foreach (var (name, order) in new[]
         {
-            ("size", RegionOrder.BySize), ("keys", RegionOrder.ByKeys), ("writeflow", RegionOrder.ByWrites), ("readflow", RegionOrder.ByReads),
+            ("size", RegionOrder.BySize), ("keys", RegionOrder.ByKeys), ("writeflow", RegionOrder.ByWrites),
+            ("readflow", RegionOrder.ByReads),
         })
             api.MapGet($"/regions/{name}", (uint? limit, CancellationToken c) =>
                 AnswerAsync(c, page => ListAsync(page, new ListRegionsRequest { Order = order, Limit = limit ?? 16 })));
@@ -66,14 +68,17 @@ internal sealed partial class PdPages
             AnswerAsync(c, page => ChangeSchedulersAsync(page, name, SchedulerChange.Remove)));
         // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths change.
         api.MapPost("/scheduler-config/{name}/config", (string name, JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
-            IsMissing(Field(body, "store_id")) ? throw Invalid("the only setting of a scheduler is store_id") : AddSchedulerAsync(page, name, body)));
+            IsMissing(Field(body, "store_id"))
+                ? throw Invalid("the only setting of a scheduler is store_id")
+                : AddSchedulerAsync(page, name, body)));
         api.MapDelete("/scheduler-config/{name}/delete/{id}", (string name, ulong id, CancellationToken c) =>
             AnswerAsync(c, page => ChangeSchedulersAsync(page, $"{name}-{id}", SchedulerChange.Remove)));
 
         api.MapDelete("/store/{id}", (ulong id, bool? force, CancellationToken c) => AnswerAsync(c, async page =>
         {
             await FindStoreAsync(page, id);
-            return await ChangeAsync<RemoveStoreResponse>(page, new RemoveStoreRequest { StoreId = id, PhysicallyDestroyed = force == true });
+            return await ChangeAsync<RemoveStoreResponse>(
+                page, new RemoveStoreRequest { StoreId = id, PhysicallyDestroyed = force == true });
         }));
         api.MapPost("/store/{id}/state", (ulong id, string? state, CancellationToken c) => AnswerAsync(c, async page =>
         {
@@ -158,7 +163,9 @@ internal sealed partial class PdPages
         return Json(response.Schedulers.Where(s => status is null || s.PausedMillis > 0).Select(s => FullName(s.Scheduler)));
     }
 
-    /// <summary>Returns a scheduler's name in PD's form, followed by its store or key range: for example evict-leader-scheduler-1.</summary>
+    /// <summary>
+    /// Returns a scheduler's name in PD's form, followed by its store or key range: for example evict-leader-scheduler-1.
+    /// </summary>
     private static string FullName(Scheduler scheduler) => scheduler.Name + SchedulerSuffix + scheduler switch
     {
         { StoreId: not 0 } => $"-{scheduler.StoreId}",
@@ -180,7 +187,8 @@ internal sealed partial class PdPages
             EndKey = ByteString.CopyFrom(HttpUtility.UrlDecodeToBytes(Text(body, "end_key"))),
         };
         await CheckRegionKeysAsync(page, [scheduler.StartKey, scheduler.EndKey]);
-        return await ChangeAsync<ChangeSchedulerResponse>(page, new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add });
+        return await ChangeAsync<ChangeSchedulerResponse>(
+            page, new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add });
     }
 
     /// <param name="name">The full name of one scheduler, the name of all of one kind, or "all" to pause or resume every scheduler.</param>
@@ -214,14 +222,18 @@ internal sealed partial class PdPages
         };
     }
 
-    /// <summary>Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not show them.</summary>
+    /// <summary>
+    /// Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not show them.
+    /// </summary>
     private async Task CheckRegionKeysAsync(PageContext page, IEnumerable<ByteString> keys)
     {
-        if (keys.FirstOrDefault(key => !key.IsEmpty && !(Memcomparable.TryDecode(key.Span, out _, out var end) && end == key.Length)) is not { } plain)
+        if (keys.FirstOrDefault(key => !key.IsEmpty && !(Memcomparable.TryDecode(key.Span, out _, out var end) && end == key.Length))
+            is not { } plain)
             return;
         var cluster = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), page.Time);
         if (cluster.ApiVersion == APIVersion.V2 || cluster.KeyKind == KeyKind.Transactional)
-            throw Invalid($"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are");
+            throw Invalid(
+                $"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are");
     }
 
     private static IResult Done() => Json("done");

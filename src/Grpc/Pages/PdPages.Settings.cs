@@ -17,7 +17,8 @@ internal sealed partial class PdPages
     /// <summary>The settings of the section "replication". All others belong to "schedule".</summary>
     private static readonly string[] _replication = ["max-replicas", "location-labels", "isolation-level"];
 
-    private static readonly (string Unit, double Mebibytes)[] _sizeUnits = [("GiB", 1024), ("MiB", 1), ("KiB", 1.0 / 1024), ("B", 1.0 / (1 << 20))];
+    private static readonly (string Unit, double Mebibytes)[] _sizeUnits =
+        [("GiB", 1024), ("MiB", 1), ("KiB", 1.0 / 1024), ("B", 1.0 / (1 << 20))];
 
     private void MapSettings(RouteGroupBuilder api)
     {
@@ -31,13 +32,15 @@ internal sealed partial class PdPages
         api.MapGet("/config/replicate", (CancellationToken c) =>
             AnswerAsync(c, async page => Json(Section(await SettingsAsync(page, 0), isReplication: true))));
         foreach (var path in new[] { "/config", "/config/schedule", "/config/replicate" })
-            api.MapPost(path, (JsonElement body, CancellationToken c) => AnswerAsync(c, page => SetAsync(page, 0, Properties(body).Select(FromPd))));
+            api.MapPost(path, (JsonElement body, CancellationToken c) =>
+                AnswerAsync(c, page => SetAsync(page, 0, Properties(body).Select(FromPd))));
 
         api.MapPost("/store/{id}/weight", (ulong id, JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
             SetStoreAsync(page, id, [("leader-weight", Amount(body, "leader")), ("region-weight", Amount(body, "region"))])));
-        api.MapPost("/store/{id}/label", (ulong id, bool? force, JsonElement body, CancellationToken c) => AnswerAsync(c, page => force == true
-            ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
-            : SetStoreAsync(page, id, Properties(body).Select(p => ($"label.{p.Name}", TextOf(p))))));
+        api.MapPost(
+            "/store/{id}/label", (ulong id, bool? force, JsonElement body, CancellationToken c) => AnswerAsync(c, page => force == true
+                ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
+                : SetStoreAsync(page, id, Properties(body).Select(p => ($"label.{p.Name}", TextOf(p))))));
         api.MapDelete("/store/{id}/label", (ulong id, [FromBody] JsonElement body, CancellationToken c) => AnswerAsync(c, page =>
             body.ValueKind == JsonValueKind.String
                 ? SetStoreAsync(page, id, [($"label.{body.GetString()}", "")])
@@ -50,7 +53,8 @@ internal sealed partial class PdPages
 
     /// <param name="storeId">0: the settings of PD.</param>
     private async Task<Dictionary<string, string>> SettingsAsync(PageContext page, ulong storeId) =>
-        (await AskAsync<GetSettingsResponse>(page, new GetSettingsRequest { StoreId = storeId })).Settings.ToDictionary(s => s.Name, s => s.Value);
+        (await AskAsync<GetSettingsResponse>(page, new GetSettingsRequest { StoreId = storeId })).Settings
+            .ToDictionary(s => s.Name, s => s.Value);
 
     private static Dictionary<string, object> Section(Dictionary<string, string> settings, bool isReplication) =>
         settings.Where(s => _replication.Contains(s.Key) == isReplication).Select(s => ToPd(s.Key, s.Value)).ToDictionary();
@@ -67,13 +71,16 @@ internal sealed partial class PdPages
         _ => (name, double.TryParse(value, CultureInfo.InvariantCulture, out var number) ? number : value),
     };
 
-    /// <summary>Reverses <see cref="ToPd"/>. PD's tools may put the section before the name, as in schedule.leader-schedule-limit.</summary>
+    /// <summary>
+    /// Reverses <see cref="ToPd"/>. PD's tools may put the section before the name, as in schedule.leader-schedule-limit.
+    /// </summary>
     private static (string Name, string Value) FromPd(JsonProperty property) =>
         property.Name[(property.Name.IndexOf('.', StringComparison.Ordinal) + 1)..] switch
         {
             "enable-remove-extra-replica" => ("remove-extra-replica", TextOf(property)),
             "default-store-limit" => ("store-limit", Amount(property.Value, AddPeer)),
-            "max-merge-region-size" when property.Value.ValueKind == JsonValueKind.Number => ("max-merge-region-size", $"{TextOf(property)}MiB"),
+            "max-merge-region-size" when property.Value.ValueKind == JsonValueKind.Number =>
+                ("max-merge-region-size", $"{TextOf(property)}MiB"),
             var name => (name, TextOf(property)),
         };
 

@@ -17,7 +17,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Grpc.Pages;
 
-/// <summary>Serves <c>/pd/api/v1</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are left out.</summary>
+/// <summary>
+/// Serves <c>/pd/api/v1</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are left out.
+/// </summary>
 internal sealed partial class PdPages(NodeActors actors, PdMembers members)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(5);
@@ -42,7 +44,8 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         api.MapGet("/store/{id}", (ulong id, CancellationToken c) => AnswerAsync(c, page => StoreAsync(page, id)));
         api.MapGet("/min-resolved-ts", (string? scope, CancellationToken c) => ParseScope(scope) is { } ids
             ? AnswerAsync(c, page => MinResolvedTsAsync(page, ids, tellsStores: scope is not null))
-            : Task.FromResult(Json($"scope \"{scope}\" is neither \"cluster\" nor a list of store ids such as 1,2", StatusCodes.Status400BadRequest)));
+            : Task.FromResult(
+                Json($"scope \"{scope}\" is neither \"cluster\" nor a list of store ids such as 1,2", StatusCodes.Status400BadRequest)));
         api.MapGet("/min-resolved-ts/{id}", (ulong id, CancellationToken c) =>
             AnswerAsync(c, page => MinResolvedTsAsync(page, [id], tellsStores: false)));
         api.MapGet("/regions", (CancellationToken c) => AnswerAsync(c, RegionsAsync));
@@ -124,7 +127,8 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
         };
 
     /// <summary>
-    /// Reports as healthy PD's own node, and the members that answer the leader of the meta group. A member that the group refuses doesn't answer.
+    /// Reports as healthy PD's own node, and the members that answer the leader of the meta group. A member that the group refuses
+    /// doesn't answer.
     /// </summary>
     private async Task<IResult> HealthAsync(PageContext page)
     {
@@ -139,7 +143,10 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
 
     /// <summary>Returns the stores without those that were removed.</summary>
     private async Task<List<StoreStatus>> ListStoresAsync(PageContext page) =>
-        [.. (await AskAsync<GetStoreStatusResponse>(page, new GetStoreStatusRequest())).Stores.Where(s => s.Condition != StoreCondition.Tombstone)];
+    [
+        .. (await AskAsync<GetStoreStatusResponse>(page, new GetStoreStatusRequest())).Stores
+            .Where(s => s.Condition != StoreCondition.Tombstone),
+    ];
 
     private async Task<StoreStatus> FindStoreAsync(PageContext page, ulong id) =>
         id != 0 && (await AskAsync<GetStoreStatusResponse>(page, new GetStoreStatusRequest { StoreId = id })).Stores is [var store]
@@ -169,8 +176,8 @@ internal sealed partial class PdPages(NodeActors actors, PdMembers members)
     }
 
     /// <summary>
-    /// Returns the timestamps up to which stores answer stale reads. It is 0 for a store that doesn't know its own or doesn't answer; clients then
-    /// ask that store themselves.
+    /// Returns the timestamps up to which stores answer stale reads. It is 0 for a store that doesn't know its own or doesn't answer;
+    /// clients then ask that store themselves.
     /// </summary>
     /// <param name="ids">The ids of the stores; empty for all stores.</param>
     private async Task<IResult> MinResolvedTsAsync(PageContext page, IReadOnlyCollection<ulong> ids, bool tellsStores)

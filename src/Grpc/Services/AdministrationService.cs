@@ -4,7 +4,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Grpc.Services;
 
-/// <summary>Serves <c>tikvactors.Administration</c> on every node. administration.proto says which part of the cluster answers each call.</summary>
+/// <summary>
+/// Serves <c>tikvactors.Administration</c> on every node. administration.proto says which part of the cluster answers each call.
+/// </summary>
 internal sealed class AdministrationService(NodeActors actors) : Administration.AdministrationBase
 {
     public override Task<GetClusterIdentityResponse> GetClusterIdentity(GetClusterIdentityRequest request, ServerCallContext context) =>
@@ -70,7 +72,8 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         {
             return actors.Node.Settings.StoreEnabled
                 ? await AskNodeAsync<StoreStatistics>("store", request, context).ConfigureAwait(false)
-                : throw RpcErrors.Of(StatusCode.FailedPrecondition, "this node has no store: set the store_id of another store in the request");
+                : throw RpcErrors.Of(
+                    StatusCode.FailedPrecondition, "this node has no store: set the store_id of another store in the request");
         }
 
         var identity = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), context).ConfigureAwait(false);
@@ -78,7 +81,8 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         var found = await actors.AskPdAsync<GetStoreResponse>(find, context).ConfigureAwait(false);
         if (found.Store is not { } store)
             throw RpcErrors.Of(StatusCode.NotFound, found.Header.Error.Message);
-        return await NodeActors.AskAsync<StoreStatistics>(actors.At(store.Address, "store"), request, CallTime.Of(context)).ConfigureAwait(false);
+        return await NodeActors.AskAsync<StoreStatistics>(
+            actors.At(store.Address, "store"), request, CallTime.Of(context)).ConfigureAwait(false);
     }
 
     public override Task<MetaMembersResponse> ChangeMembers(MetaMembersRequest request, ServerCallContext context) =>

@@ -6,13 +6,15 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its answers. One thread submits requests, and one takes answers. The
-/// actor lives until all submitted requests are answered, even if the client has left. It also stops when the gateway stops, because the remaining
-/// requests will never be answered.
+/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its answers. One thread submits requests, and one takes
+/// answers. The actor lives until all submitted requests are answered, even if the client has left. It also stops when the gateway stops,
+/// because the remaining requests will never be answered.
 /// </summary>
 internal sealed class BatchStream
 {
-    /// <summary>The limit of requests that are unanswered, or whose answers the client has not taken. A client that sends more has to wait.</summary>
+    /// <summary>
+    /// The limit of requests that are unanswered, or whose answers the client has not taken. A client that sends more has to wait.
+    /// </summary>
     private const int MaxOpen = 4096;
 
     private readonly Channel<(BatchCommandsResponse Batch, int Bytes)> _answers =
@@ -39,7 +41,9 @@ internal sealed class BatchStream
         _kv.Tell(batch, _actor);
     }
 
-    /// <summary>Tells the stream that no more requests follow. Answers that arrive after the client has stopped taking them are dropped.</summary>
+    /// <summary>
+    /// Tells the stream that no more requests follow. Answers that arrive after the client has stopped taking them are dropped.
+    /// </summary>
     public void End() => _actor.Tell(Ended.Instance);
 
     /// <summary>Sends the answers one after the other. Completes when the stream has ended and all requests are answered.</summary>

@@ -8,8 +8,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// Serves <c>etcdserverpb.KV</c> for client-go, which keeps the safe point of garbage collection in the etcd inside PD: transactions read it there,
-/// and the client that collects garbage writes it. There is no etcd here, so every other key is absent.
+/// Serves <c>etcdserverpb.KV</c> for client-go, which keeps the safe point of garbage collection in the etcd inside PD: transactions read
+/// it there, and the client that collects garbage writes it. There is no etcd here, so every other key is absent.
 /// </summary>
 internal sealed class EtcdKvService(NodeActors actors, PdMembers members) : KV.KVBase
 {
@@ -40,12 +40,15 @@ internal sealed class EtcdKvService(NodeActors actors, PdMembers members) : KV.K
         return response;
     }
 
-    /// <summary>Advances the safe point of transactions, at most to the lowest barrier. It never goes back: an older timestamp changes nothing.</summary>
+    /// <summary>
+    /// Advances the safe point of transactions, at most to the lowest barrier. It never goes back: an older timestamp changes nothing.
+    /// </summary>
     public override async Task<PutResponse> Put(PutRequest request, ServerCallContext context)
     {
         if (!request.Key.Span.SequenceEqual(_safePointKey))
             throw RpcErrors.Of(
-                StatusCode.FailedPrecondition, $"this PD has no etcd: {Encoding.UTF8.GetString(_safePointKey)} is the only key that can be written");
+                StatusCode.FailedPrecondition,
+                $"this PD has no etcd: {Encoding.UTF8.GetString(_safePointKey)} is the only key that can be written");
         if (!ulong.TryParse(request.Value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var target))
             throw RpcErrors.Of(StatusCode.InvalidArgument, $"\"{request.Value.ToStringUtf8()}\" is not a timestamp");
         var now = await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false);

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>. TiKV's clients don't understand truncated answers. So requests allow answers
-/// of up to <paramref name="maxResponseBytes"/>, and a request whose answer would be longer fails with <c>server_is_busy</c>.
+/// Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>. TiKV's clients don't understand truncated answers. So requests allow
+/// answers of up to <paramref name="maxResponseBytes"/>, and a request whose answer would be longer fails with <c>server_is_busy</c>.
 /// </summary>
 internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redirections redirections) : Tikv.TikvBase
 {
@@ -77,7 +77,8 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
     public override Task<PessimisticLockResponse> KvPessimisticLock(PessimisticLockRequest request, ServerCallContext context) =>
         AskAsync<PessimisticLockResponse>(request, context);
 
-    public override Task<PessimisticRollbackResponse> KVPessimisticRollback(PessimisticRollbackRequest request, ServerCallContext context) =>
+    public override Task<PessimisticRollbackResponse> KVPessimisticRollback(
+        PessimisticRollbackRequest request, ServerCallContext context) =>
         AskAsync<PessimisticRollbackResponse>(request, context);
 
     public override Task<TxnHeartBeatResponse> KvTxnHeartBeat(TxnHeartBeatRequest request, ServerCallContext context) =>
@@ -86,7 +87,8 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
     public override Task<CheckTxnStatusResponse> KvCheckTxnStatus(CheckTxnStatusRequest request, ServerCallContext context) =>
         AskAsync<CheckTxnStatusResponse>(request, context);
 
-    public override Task<CheckSecondaryLocksResponse> KvCheckSecondaryLocks(CheckSecondaryLocksRequest request, ServerCallContext context) =>
+    public override Task<CheckSecondaryLocksResponse> KvCheckSecondaryLocks(
+        CheckSecondaryLocksRequest request, ServerCallContext context) =>
         AskAsync<CheckSecondaryLocksResponse>(request, context);
 
     public override Task<ScanLockResponse> KvScanLock(ScanLockRequest request, ServerCallContext context) =>

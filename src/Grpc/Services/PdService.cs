@@ -8,15 +8,17 @@ using Region = TiKvActors.Protocol.Pdpb.Region;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// Serves <c>pdpb.PD</c>: passes requests to <c>/user/tikv/pd</c>, which finds PD wherever it runs. The answers differ from those of the actor
-/// protocol: addresses are those of gRPC ports, a region always has a leader, and some of PD's errors become gRPC statuses.
+/// Serves <c>pdpb.PD</c>: passes requests to <c>/user/tikv/pd</c>, which finds PD wherever it runs. The answers differ from those of the
+/// actor protocol: addresses are those of gRPC ports, a region always has a leader, and some of PD's errors become gRPC statuses.
 /// </summary>
 internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBase
 {
     /// <summary>The limit of requests of one stream that wait for their answers.</summary>
     private const int MaxOpen = 1024;
 
-    /// <summary>The timeout of one request in a stream. Later answers have to wait for it, and PD may never have received the request.</summary>
+    /// <summary>
+    /// The timeout of one request in a stream. Later answers have to wait for it, and PD may never have received the request.
+    /// </summary>
     private static readonly TimeSpan _streamTimeout = TimeSpan.FromSeconds(3);
 
     private readonly RegionSplitter _splitter = new(actors);
@@ -156,8 +158,8 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     }
 
     /// <summary>
-    /// Returns a peer to report as leader while a new PD has not heard from the region's leader yet. Clients need a peer to ask, and a peer that
-    /// doesn't lead tells them the leader.
+    /// Returns a peer to report as leader while a new PD has not heard from the region's leader yet. Clients need a peer to ask, and a peer
+    /// that doesn't lead tells them the leader.
     /// </summary>
     private static Peer FirstVoter(Protocol.Metapb.Region region) => region.Peers.First(p => p.Role != PeerRole.Learner);
 
@@ -168,7 +170,8 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         AnswerAllAsync(requestStream, responseStream, context, response =>
         {
             if (response.Header.Error is { } error)
-                throw RpcErrors.Of(error.Type == ErrorType.InvalidValue ? StatusCode.InvalidArgument : StatusCode.Unavailable, error.Message);
+                throw RpcErrors.Of(
+                    error.Type == ErrorType.InvalidValue ? StatusCode.InvalidArgument : StatusCode.Unavailable, error.Message);
         });
 
     public override Task QueryRegion(

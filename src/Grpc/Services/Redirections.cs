@@ -3,8 +3,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// Keeps track of answers that tell clients the new leader of a region. A store that has handed over its regions goes on giving these answers for as
-/// long as clients need them. If it closed the connection instead, clients would not know the outcome of requests that they have sent. Thread-safe.
+/// Keeps track of answers that tell clients the new leader of a region. A store that has handed over its regions goes on giving these
+/// answers for as long as clients need them. If it closed the connection instead, clients would not know the outcome of requests that they
+/// have sent. Thread-safe.
 /// </summary>
 internal sealed class Redirections(TimeProvider time)
 {

@@ -6,8 +6,9 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// Limits the bytes of a stream's answers that its client has not taken. The length of an answer isn't known before it arrives. So no more requests
-/// are read while many bytes wait, and the answer of a read that exceeds the limit is replaced by an error that makes the client retry. Thread-safe.
+/// Limits the bytes of a stream's answers that its client has not taken. The length of an answer isn't known before it arrives. So no more
+/// requests are read while many bytes wait, and the answer of a read that exceeds the limit is replaced by an error that makes the client
+/// retry. Thread-safe.
 /// </summary>
 internal sealed class ResponseBacklog
 {

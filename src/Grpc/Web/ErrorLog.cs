@@ -6,11 +6,15 @@ namespace TiKvActors.Grpc.Web;
 /// <param name="report">Called on any thread.</param>
 internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvider, ILogger
 {
-    /// <summary>How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of their own.</summary>
+    /// <summary>
+    /// How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of their own.
+    /// </summary>
     private static readonly string[] _endedAnswers =
         ["Invalid ordering of calling StartAsync or CompleteAsync and Advance", "Writing is not allowed after writer was completed"];
 
-    /// <summary>The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the answer has just begun.</summary>
+    /// <summary>
+    /// The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the answer has just begun.
+    /// </summary>
     private const string DeadlineEvent = "DeadlineCancellationError";
 
     public ILogger CreateLogger(string categoryName) => this;

@@ -5,7 +5,8 @@ namespace TiKvActors.Grpc.Web;
 /// <summary>Another program listens on a port that this node needs.</summary>
 /// <param name="setting">The name of the setting for the port.</param>
 public sealed class PortInUseException(string host, int port, string setting, Exception inner) : IOException(
-    $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: stop the program that listens there, or change {setting}", inner)
+    $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: stop the program that listens there, or change {setting}",
+    inner)
 {
     public string Host { get; } = host;
 

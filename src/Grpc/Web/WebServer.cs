@@ -12,7 +12,9 @@ using Microsoft.Extensions.Hosting;
 
 namespace TiKvActors.Grpc.Web;
 
-/// <summary>Starts Kestrel on a port of a node, without the other defaults of ASP.NET Core and without handling the process's signals.</summary>
+/// <summary>
+/// Starts Kestrel on a port of a node, without the other defaults of ASP.NET Core and without handling the process's signals.
+/// </summary>
 public static class WebServer
 {
     public static WebApplicationBuilder NewBuilder()

@@ -22,7 +22,9 @@ internal static class BenchReport
         var (measured, before) = (options.Duration.TotalSeconds, options.Warmup.TotalSeconds);
         output.Line(
             Text($"{options.Workload}: {options.Clients} clients, ")
-            + (options.Keys == 0 ? "" : Text($"{options.Keys} keys{(options.IsZipfian ? " (Zipfian)" : "")}, values of {options.ValueBytes} bytes, "))
+            + (options.Keys == 0
+                ? ""
+                : Text($"{options.Keys} keys{(options.IsZipfian ? " (Zipfian)" : "")}, values of {options.ValueBytes} bytes, "))
             + (options.Batch == 1 ? "" : Text($"{options.Batch} items per operation, "))
             + Text($"{measured:0} s after {before:0} s of warm-up"));
         output.Line(Text($"throughput   {result.PerSecond:N0} /s ({result.Latencies.Count:N0} operations)"));

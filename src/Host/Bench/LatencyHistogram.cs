@@ -4,7 +4,8 @@ namespace TiKvActors.Host.Bench;
 
 /// <summary>
 /// Counts latencies in buckets whose width grows with the value: 32 buckets for each power of two, so a percentile is off by at most 3 %.
-/// Thread-safe. All clients of a load share one histogram of 15 KB: thousands of them would keep the load generator's garbage collector busy.
+/// Thread-safe. All clients of a load share one histogram of 15 KB: thousands of them would keep the load generator's garbage
+/// collector busy.
 /// </summary>
 public sealed class LatencyHistogram
 {
@@ -31,8 +32,8 @@ public sealed class LatencyHistogram
     }
 
     /// <summary>
-    /// Returns the latency that this share (0 to 1) of the recorded ones does not exceed, or zero if nothing was recorded. Call it only after the
-    /// last <see cref="Record"/>.
+    /// Returns the latency that this share (0 to 1) of the recorded ones does not exceed, or zero if nothing was recorded. Call it only
+    /// after the last <see cref="Record"/>.
     /// </summary>
     public TimeSpan Percentile(double share)
     {
@@ -50,7 +51,8 @@ public sealed class LatencyHistogram
     }
 
     /// <summary>
-    /// Each value below <see cref="SubBuckets"/> has its own bucket. For larger values, the bits that follow the leading one choose the bucket.
+    /// Each value below <see cref="SubBuckets"/> has its own bucket. For larger values, the bits that follow the leading one choose
+    /// the bucket.
     /// </summary>
     private static int Index(ulong ticks)
     {

@@ -5,8 +5,8 @@ using System.Text;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>
-/// Runs a closed loop: every client sends its next operation when the previous one is answered. Latencies of operations that began during the warm-up
-/// are not counted.
+/// Runs a closed loop: every client sends its next operation when the previous one is answered. Latencies of operations that began during
+/// the warm-up are not counted.
 /// </summary>
 public static class LoadGenerator
 {

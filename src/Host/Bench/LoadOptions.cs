@@ -18,7 +18,9 @@ public sealed record LoadOptions
     /// <summary>How many items one operation reads or writes; the throughput counts items.</summary>
     public int Batch { get; init; } = 1;
 
-    /// <summary>True if the frequency of a key is about inversely proportional to its number (Zipf's law). Otherwise all keys are equally frequent.</summary>
+    /// <summary>
+    /// True if the frequency of a key is about inversely proportional to its number (Zipf's law). Otherwise all keys are equally frequent.
+    /// </summary>
     public bool IsZipfian { get; init; }
 
     /// <summary>Returns the number of a random key, from 0 to <see cref="Keys"/> - 1.</summary>

@@ -2,7 +2,9 @@ using System.Collections.Concurrent;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up included). Thread-safe.</summary>
+/// <summary>
+/// Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up included). Thread-safe.
+/// </summary>
 public sealed class LoadResult(LoadOptions options)
 {
     private readonly ConcurrentDictionary<string, long> _errors = new(StringComparer.Ordinal);
@@ -18,7 +20,8 @@ public sealed class LoadResult(LoadOptions options)
     public long Undetermined => _errors.GetValueOrDefault(nameof(Client.UndeterminedException));
 
     /// <summary>
-    /// The number of successful operations, warm-up included. The CPU time of <see cref="Generator"/> and of the servers was spent on these.
+    /// The number of successful operations, warm-up included. The CPU time of <see cref="Generator"/> and of the servers was spent
+    /// on these.
     /// </summary>
     public long Done => Volatile.Read(ref _done);
 

@@ -37,7 +37,9 @@ internal sealed class TxnLoad(TransactionApi client, int writes, bool pessimisti
         Interlocked.Increment(ref _committed);
     }
 
-    /// <summary>Returns the sum of all values that loads can have written. Compare two sums: earlier loads may have left values behind.</summary>
+    /// <summary>
+    /// Returns the sum of all values that loads can have written. Compare two sums: earlier loads may have left values behind.
+    /// </summary>
     public async Task<long> SumAsync(CancellationToken cancellation)
     {
         using var snapshot = await client.SnapshotAsync(cancellation);
@@ -57,7 +59,11 @@ internal sealed class TxnLoad(TransactionApi client, int writes, bool pessimisti
 
     /// <summary>Returns a key that sorts behind all keys of smaller numbers. The load's own keys have the number 0.</summary>
     private static byte[] DistantKey(byte[] key, int number) =>
-        [.. LoadGenerator.FirstKey, .. Encoding.ASCII.GetBytes("x" + number.ToString("D6", CultureInfo.InvariantCulture)), .. key.AsSpan(LoadGenerator.FirstKey.Length)];
+    [
+        .. LoadGenerator.FirstKey,
+        .. Encoding.ASCII.GetBytes("x" + number.ToString("D6", CultureInfo.InvariantCulture)),
+        .. key.AsSpan(LoadGenerator.FirstKey.Length),
+    ];
 
     private static void IncrementCounter(byte[] value, byte[]? before) =>
         BinaryPrimitives.WriteInt64BigEndian(value, unchecked((before is null ? 0 : Counter(before)) + 1));

@@ -24,7 +24,8 @@ internal static partial class BenchCommand
     private static readonly Option<int> _keyCount = Numbers.Option("--keys", "Number of distinct keys", 100_000, 1, int.MaxValue);
     private static readonly Option<int> _batch =
         Numbers.Option("--batch", "Number of timestamps that a client requests in one call", 1, 1, (int)TimestampLayout.LogicalCount);
-    private static readonly Option<int> _valueBytes = Numbers.Option("--value-size", "Size of each value in bytes", 100, 0, 8 * 1024 * 1024 - 64);
+    private static readonly Option<int> _valueBytes =
+        Numbers.Option("--value-size", "Size of each value in bytes", 100, 0, 8 * 1024 * 1024 - 64);
     private static readonly Option<bool> _zipf =
         new("--zipf") { Description = "Make the first keys a hot spot: choose keys by Zipf's law instead of uniformly" };
 
@@ -74,7 +75,8 @@ internal static partial class BenchCommand
     /// <param name="prefill">Stores the keys that the load reads, and reports how many it has stored so far.</param>
     /// <param name="after">Completes the result after the load.</param>
     private static Task<int> Run(
-        ParseResult parsed, CancellationToken cancellation, string workload, Func<RawApi, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
+        ParseResult parsed, CancellationToken cancellation, string workload,
+        Func<RawApi, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
         Func<RawApi, AdminApi, int, LoadGenerator.Operation> operation, Func<LoadResult, Task>? after = null) =>
         _common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {

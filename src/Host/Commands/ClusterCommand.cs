@@ -21,7 +21,8 @@ internal static class ClusterCommand
     private static Command Show(CommonOptions common)
     {
         var command = new Command(
-            "show", "List the members, as seen by the first endpoint that answers\n\nExample: ./tkv ctl cluster show --endpoint 127.0.0.1:2380");
+            "show",
+            "List the members, as seen by the first endpoint that answers\n\nExample: ./tkv ctl cluster show --endpoint 127.0.0.1:2380");
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
         {
             Print(await client.GetNodesAsync(cancellation), output);
@@ -112,7 +113,8 @@ internal static class ClusterCommand
             ["NODE", "STATUS", "ROLES", "RUNS"],
             state.Members.Select(m => new[]
             {
-                m.Address, m.Unreachable ? $"{m.Status}, unreachable" : m.Status, string.Join(",", m.Roles), m.Address == state.Pd ? "PD" : "",
+                m.Address, m.Unreachable ? $"{m.Status}, unreachable" : m.Status, string.Join(",", m.Roles),
+                m.Address == state.Pd ? "PD" : "",
             }));
         if (!state.Members.Any(m => m.Address == state.Self.Address))
             output.Message($"the node that answered, {state.Self.Address}, is {Standing(state)}");

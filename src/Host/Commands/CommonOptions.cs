@@ -7,7 +7,9 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The options of all commands that connect to a cluster.</summary>
 internal sealed class CommonOptions
 {
-    /// <summary>PD's ports in a playground, or in a first cluster on this machine. If the first node is down, the next one is asked.</summary>
+    /// <summary>
+    /// PD's ports in a playground, or in a first cluster on this machine. If the first node is down, the next one is asked.
+    /// </summary>
     private const string DefaultEndpoints = "127.0.0.1:2379,127.0.0.1:2380,127.0.0.1:2381";
 
     private const string EndpointVariable = "TKV_ENDPOINT";

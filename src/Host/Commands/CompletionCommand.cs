@@ -3,13 +3,16 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>Prints completion scripts for shells. The scripts ask the program itself for suggestions (directive <c>[suggest]</c>).</summary>
+/// <summary>
+/// Prints completion scripts for shells. The scripts ask the program itself for suggestions (directive <c>[suggest]</c>).
+/// </summary>
 internal static class CompletionCommand
 {
     private const string Bash = """
         _tkv() {
           local line=${COMP_LINE#* }
-          COMPREPLY=($(compgen -W "$("${COMP_WORDS[0]}" "[suggest:$((COMP_POINT - ${#COMP_WORDS[0]} - 1))]" "$line" 2>/dev/null)" -- "${COMP_WORDS[COMP_CWORD]}"))
+          local words=$("${COMP_WORDS[0]}" "[suggest:$((COMP_POINT - ${#COMP_WORDS[0]} - 1))]" "$line" 2>/dev/null)
+          COMPREPLY=($(compgen -W "$words" -- "${COMP_WORDS[COMP_CWORD]}"))
         }
         complete -o default -F _tkv tkv ./tkv
         """;
@@ -37,7 +40,8 @@ internal static class CompletionCommand
     {
         var shell = new Argument<string>("shell") { Description = "Shell: bash, zsh or fish" };
         shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
-        var command = new Command("completion", "Print a completion script for a shell\n\nExample: source <(./tkv completion bash)") { shell };
+        var command = new Command(
+            "completion", "Print a completion script for a shell\n\nExample: source <(./tkv completion bash)") { shell };
         command.SetAction(parsed =>
         {
             var script = parsed.GetRequiredValue(shell) switch { "bash" => Bash, "zsh" => Zsh, _ => Fish };

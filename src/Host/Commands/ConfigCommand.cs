@@ -12,7 +12,8 @@ internal static class ConfigCommand
         var name = new Argument<string>("NAME") { Description = "Name of the setting, as 'show' prints it" };
         var value = new Argument<string>("VALUE")
         {
-            Description = "New value, for example 8, 30m, on, or zone,host for a list; without it, the value of the configuration file applies again",
+            Description =
+                "New value, for example 8, 30m, on, or zone,host for a list; without it, the value of the configuration file applies again",
             Arity = ArgumentArity.ZeroOrOne,
         };
         var set = new Command(

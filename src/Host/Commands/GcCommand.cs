@@ -16,8 +16,8 @@ internal static class GcCommand
         var command = new Command(
             "gc",
             "Show the safe points of garbage collection, and the barriers that hold them back\n\n"
-                + "Old versions below the GC safe point are removed. Clients cannot read below the transactions' safe point. PD does not move a safe "
-                + "point past a barrier until the barrier expires or is deleted.\n\nExample: ./tkv ctl gc");
+                + "Old versions below the GC safe point are removed. Clients cannot read below the transactions' safe point. "
+                + "PD does not move a safe point past a barrier until the barrier expires or is deleted.\n\nExample: ./tkv ctl gc");
         command.SetAction(async (parsed, cancellation) =>
         {
             await using var tikv = await common.ConnectAsync(parsed, cancellation);
@@ -96,7 +96,8 @@ internal static class GcCommand
         : "PD does not move the safe points (tikv.gc.enabled = off)";
 
     private static string Point(ulong timestamp) => Time(timestamp) is { } time
-        ? $"{Text(timestamp)}  {time}  ({Text(DateTimeOffset.UtcNow - DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp)))} ago)"
+        ? $"{Text(timestamp)}  {time}  "
+            + $"({Text(DateTimeOffset.UtcNow - DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp)))} ago)"
         : Text(timestamp);
 
     private static string Text(TimeSpan time) => time.TotalSeconds < 120

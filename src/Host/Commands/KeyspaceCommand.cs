@@ -8,7 +8,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl keyspace …</c>, which manage keyspaces: named sets of keys that are independent of each other.</summary>
+/// <summary>
+/// The commands <c>tkv ctl keyspace …</c>, which manage keyspaces: named sets of keys that are independent of each other.
+/// </summary>
 internal static class KeyspaceCommand
 {
     public static Command Create(CommonOptions common) =>
@@ -16,7 +18,8 @@ internal static class KeyspaceCommand
         {
             New(common),
             List(common),
-            KeyspaceSubcommand(common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) => Task.FromResult(found)),
+            KeyspaceSubcommand(
+                common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) => Task.FromResult(found)),
             KeyspaceSubcommand(
                 common, "disable", "Stop clients from opening a keyspace, and keep its data; exit status 3 if it does not exist",
                 (admin, found, cancellation) => admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Disabled, cancellation)),
@@ -29,7 +32,8 @@ internal static class KeyspaceCommand
     {
         var name = new Argument<string>("NAME") { Description = "Name of 1 to 20 letters, digits, - and _" };
         var command = new Command(
-            "create", "Create a keyspace and print its id, which is part of each of its keys\n\nExample: ./tkv ctl keyspace create shop") { name };
+            "create",
+            "Create a keyspace and print its id, which is part of each of its keys\n\nExample: ./tkv ctl keyspace create shop") { name };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
             Print(output, admin, [await admin.CreateKeyspaceAsync(parsed.GetRequiredValue(name), cancellation)])));
         return command;

@@ -12,7 +12,8 @@ internal static class LockCommand
 {
     public static Command Create(CommonOptions common, KeyNotation keys)
     {
-        var limit = new Option<int>("--limit") { Description = "Maximum number of locks to show", HelpName = "N", DefaultValueFactory = _ => 10 };
+        var limit =
+            new Option<int>("--limit") { Description = "Maximum number of locks to show", HelpName = "N", DefaultValueFactory = _ => 10 };
         limit.Validators.Add(result =>
         {
             if (result.Given<int>() < 1)
@@ -21,8 +22,9 @@ internal static class LockCommand
         var command = new Command(
             "lock",
             "Show the oldest locks of transactions\n\n"
-                + "The primary key of a transaction records whether it was committed. Once the lock on the primary key has expired, clients resolve "
-                + "the transaction's other locks when they meet them, and stores do so in the background.\n\nExample: ./tkv ctl lock --limit 3")
+                + "The primary key of a transaction records whether it was committed. "
+                + "Once the lock on the primary key has expired, clients resolve the transaction's other locks when they meet them, "
+                + "and stores do so in the background.\n\nExample: ./tkv ctl lock --limit 3")
             { limit };
         command.SetAction(async (parsed, cancellation) =>
         {

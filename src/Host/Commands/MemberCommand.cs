@@ -7,7 +7,9 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl member …</c>, which manage the members of the meta group: the Raft group that stores PD's state.</summary>
+/// <summary>
+/// The commands <c>tkv ctl member …</c>, which manage the members of the meta group: the Raft group that stores PD's state.
+/// </summary>
 internal static class MemberCommand
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
@@ -18,7 +20,8 @@ internal static class MemberCommand
     };
 
     public static Command Create(CommonOptions common) => new(
-        "member", "Members of the meta group, the Raft group that stores PD's state: list, add, remove, replace\n\nExample: ./tkv ctl member list")
+        "member",
+        "Members of the meta group, the Raft group that stores PD's state: list, add, remove, replace\n\nExample: ./tkv ctl member list")
     {
         List(common), Add(common), Remove(common), Replace(common),
     };
@@ -51,7 +54,8 @@ internal static class MemberCommand
         {
             var (member, at) = (parsed.GetRequiredValue(id), parsed.GetRequiredValue(address));
             return ChangeAsync(
-                common, parsed, client => client.AddMemberAsync(member, at, cancellation), list => IsVoter(list, member), member, cancellation);
+                common, parsed, client => client.AddMemberAsync(member, at, cancellation),
+                list => IsVoter(list, member), member, cancellation);
         });
         return command;
     }
@@ -68,7 +72,8 @@ internal static class MemberCommand
         {
             var member = parsed.GetRequiredValue(id);
             return ChangeAsync(
-                common, parsed, client => client.RemoveMemberAsync(member, cancellation), list => IsGone(list, member), member, cancellation);
+                common, parsed, client => client.RemoveMemberAsync(member, cancellation),
+                list => IsGone(list, member), member, cancellation);
         });
         return command;
     }

@@ -42,7 +42,8 @@ internal static class MvccCommand
                     ExitCode.NotFound,
                     string.Create(CultureInfo.InvariantCulture, $"no locks or versions of transaction {parsed.GetRequiredValue(start)}"));
         }));
-        return new Command("mvcc", "Locks and versions of transactional keys: get, find\n\nExample: ./tkv ctl mvcc get user:1") { get, find };
+        return new Command(
+            "mvcc", "Locks and versions of transactional keys: get, find\n\nExample: ./tkv ctl mvcc get user:1") { get, find };
     }
 
     /// <summary>Prints a row for the lock, then one for each write record, the newest first.</summary>
@@ -56,9 +57,11 @@ internal static class MvccCommand
 
         var rows = new List<string[]>();
         if (info.Lock is { } held)
-            rows.Add([format(key), $"lock ({held.Type})", Text(held.StartTs), "-", ValueOf(info, held.Type, held.ShortValue, held.StartTs, format)]);
+            rows.Add([format(key), $"lock ({held.Type})", Text(held.StartTs), "-",
+                ValueOf(info, held.Type, held.ShortValue, held.StartTs, format)]);
         foreach (var write in info.Writes)
-            rows.Add([format(key), $"{write.Type}", Text(write.StartTs), Text(write.CommitTs), ValueOf(info, write.Type, write.ShortValue, write.StartTs, format)]);
+            rows.Add([format(key), $"{write.Type}", Text(write.StartTs), Text(write.CommitTs),
+                ValueOf(info, write.Type, write.ShortValue, write.StartTs, format)]);
         output.Table(["key", "record", "start", "commit", "value"], rows);
     }
 

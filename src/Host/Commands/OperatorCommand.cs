@@ -12,12 +12,17 @@ internal static class OperatorCommand
 {
     public static Command Create(CommonOptions common)
     {
-        var add = new Command("add", "Begin a change of a region, in place of the one that PD may have begun\n\nExample: ./tkv ctl operator add transfer-leader 4 2")
+        var add = new Command("add",
+            "Begin a change of a region, in place of the one that PD may have begun\n\nExample: ./tkv ctl operator add transfer-leader 4 2")
         {
-            Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"], (admin, ids, c) => admin.TransferLeaderAsync(ids[0], ids[1], c)),
-            Add(common, "transfer-peer", "Move a replica of a region from one store to another", ["REGION", "FROM", "TO"], (admin, ids, c) => admin.MovePeerAsync(ids[0], ids[1], ids[2], c)),
-            Add(common, "merge-region", "Merge a region into an adjacent one", ["REGION", "INTO"], (admin, ids, c) => admin.MergeRegionAsync(ids[0], ids[1], c)),
-            Add(common, "scatter-region", "Move a region to stores that have few", ["REGION"], (admin, ids, c) => admin.ScatterRegionAsync(ids[0], c)),
+            Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"],
+                (admin, ids, c) => admin.TransferLeaderAsync(ids[0], ids[1], c)),
+            Add(common, "transfer-peer", "Move a replica of a region from one store to another", ["REGION", "FROM", "TO"],
+                (admin, ids, c) => admin.MovePeerAsync(ids[0], ids[1], ids[2], c)),
+            Add(common, "merge-region", "Merge a region into an adjacent one", ["REGION", "INTO"],
+                (admin, ids, c) => admin.MergeRegionAsync(ids[0], ids[1], c)),
+            Add(common, "scatter-region", "Move a region to stores that have few", ["REGION"],
+                (admin, ids, c) => admin.ScatterRegionAsync(ids[0], c)),
         };
         return new("operator", "Operators, PD's changes of regions: list, add, cancel\n\nExample: ./tkv ctl operator list")
         {
@@ -36,7 +41,11 @@ internal static class OperatorCommand
 
     private static Command List(CommonOptions common)
     {
-        var region = new Option<ulong>("--region") { Description = "Only the operators of this region, also those that have ended", HelpName = "ID" };
+        var region = new Option<ulong>("--region")
+        {
+            Description = "Only the operators of this region, also those that have ended",
+            HelpName = "ID",
+        };
         var ended = new Option<bool>("--ended") { Description = "Also show the last operators that have ended" };
         var command = new Command("list", "List the operators\n\nExample: ./tkv ctl operator list --ended") { region, ended };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
@@ -54,7 +63,8 @@ internal static class OperatorCommand
                 ["region", "kind", "goal", "status", "running for", "detail"],
                 found.Select(o => new[]
                 {
-                    Text(o.RegionId), o.Kind, Goal(o), Names.Of(o.Status), Seconds(o.RunningMillis), o.Detail.Length > 0 ? o.Detail : o.Reason,
+                    Text(o.RegionId), o.Kind, Goal(o), Names.Of(o.Status), Seconds(o.RunningMillis),
+                    o.Detail.Length > 0 ? o.Detail : o.Reason,
                 }));
         }));
         return command;
@@ -74,10 +84,13 @@ internal static class OperatorCommand
     }
 
     private static Command Add(
-        CommonOptions common, string name, string description, string[] arguments, Func<AdminApi, IReadOnlyList<ulong>, CancellationToken, Task<Operator>> run)
+        CommonOptions common, string name, string description, string[] arguments,
+        Func<AdminApi, IReadOnlyList<ulong>, CancellationToken, Task<Operator>> run)
     {
-        var ids = arguments.Select(a => new Argument<ulong>(a) { Description = a is "REGION" or "INTO" ? "Id of the region" : "Id of the store" }).ToList();
-        var command = new Command(name, $"{description}\n\nExample: ./tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}");
+        var ids = arguments.Select(
+            a => new Argument<ulong>(a) { Description = a is "REGION" or "INTO" ? "Id of the region" : "Id of the store" }).ToList();
+        var command = new Command(
+            name, $"{description}\n\nExample: ./tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}");
         ids.ForEach(command.Add);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
             PrintStarted(output, await run(admin, [.. ids.Select(parsed.GetRequiredValue)], cancellation))));

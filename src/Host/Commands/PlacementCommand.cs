@@ -12,7 +12,8 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() => new(
         "placement",
-        "Placement rules, which say how many replicas a key range has, and on which stores: show, set, remove\n\nExample: ./tkv ctl placement show")
+        "Placement rules, which say how many replicas a key range has, and on which stores: show, set, remove\n\n"
+            + "Example: ./tkv ctl placement show")
     {
         Show(), Set(), Remove(),
     };
@@ -37,7 +38,8 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
                 ["rule", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
                 rules.Select(r => new[]
                 {
-                    r.Status.Rule.Id, RegionPrinter.Keyspace(r.Range), RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
+                    r.Status.Rule.Id, RegionPrinter.Keyspace(r.Range),
+                    RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
                     RegionPrinter.Boundary(r.Range.EndKey, "last", bytes => keys.Format(parsed, bytes)), Replicas(r.Status),
                     r.Status.Stores.Length == 0 ? "-" : r.Status.Stores, string.Join(", ", r.Status.StoreIds),
                 }));
@@ -57,7 +59,11 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             DefaultValueFactory = _ => "voter",
         };
         role.AcceptOnlyFromAmong("voter", "learner");
-        var count = new Option<int?>("--count") { Description = "Number of these replicas (default: max-replicas voters, or 1 learner)", HelpName = "N" };
+        var count = new Option<int?>("--count")
+        {
+            Description = "Number of these replicas (default: max-replicas voters, or 1 learner)",
+            HelpName = "N",
+        };
         count.Validators.Add(result =>
         {
             if (result.Given<int>() < 0)
@@ -81,7 +87,11 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             command.Add(option);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
         {
-            var rule = new PlacementRule { Id = parsed.GetRequiredValue(id), Role = parsed.GetValue(role) == "learner" ? PeerRole.Learner : PeerRole.Voter };
+            var rule = new PlacementRule
+            {
+                Id = parsed.GetRequiredValue(id),
+                Role = parsed.GetValue(role) == "learner" ? PeerRole.Learner : PeerRole.Voter,
+            };
             if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
             {
                 (rule.StartKey, rule.EndKey) = admin.RegionRangeOf(
@@ -90,10 +100,12 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
 
             if (parsed.GetValue(count) is { } wanted)
                 rule.Count = (uint)wanted;
-            rule.Constraints.AddRange(constraints.SelectMany(c => (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator))));
+            rule.Constraints.AddRange(
+                constraints.SelectMany(c => (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator))));
             await admin.SetPlacementRuleAsync(rule, cancellation);
 
-            ReadOnlyMemory<byte> KeyOf(Option<string?> option) => parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
+            ReadOnlyMemory<byte> KeyOf(Option<string?> option) =>
+                parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
         }));
         return command;
     }

@@ -6,7 +6,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The command <c>tkv playground</c>, which runs a whole cluster on this machine, and the hidden command that runs a single store in its own process.
+/// The command <c>tkv playground</c>, which runs a whole cluster on this machine, and the hidden command that runs a single store in its
+/// own process.
 /// </summary>
 internal static class PlaygroundCommand
 {
@@ -28,7 +29,8 @@ internal static class PlaygroundCommand
         });
         var pds = new Option<int?>("--pds")
         {
-            Description = "Number of stores whose nodes can run PD, counted from the first; fixed at the first start (default: all, at most 3)",
+            Description =
+                "Number of stores whose nodes can run PD, counted from the first; fixed at the first start (default: all, at most 3)",
             HelpName = "N",
         };
         pds.Validators.Add(result =>
@@ -39,7 +41,8 @@ internal static class PlaygroundCommand
                 result.AddError("--pds must be from 1 to the number of stores");
         });
         var data = new Option<DirectoryInfo?>("--data") { Description = "Data directory (default: ./data)", HelpName = "DIR" };
-        var ephemeral = new Option<bool>("--ephemeral") { Description = "Keep the data in a temporary directory, which is removed at the end" };
+        var ephemeral =
+            new Option<bool>("--ephemeral") { Description = "Keep the data in a temporary directory, which is removed at the end" };
         var api = new Option<string?>("--api")
         {
             Description = "API mode, fixed at the first start (default: v2)",
@@ -94,7 +97,8 @@ internal static class PlaygroundCommand
                 ExitCode.Failed,
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"the cluster in {directory} was created with {known} PD nodes, not {wanted}: start it without --pds, or use an empty directory"))
+                    $"the cluster in {directory} was created with {known} PD nodes, not {wanted}: "
+                        + $"start it without --pds, or use an empty directory"))
             : given ?? (known > 0 ? known : PlaygroundOptions.PdsOf(stores));
     }
 

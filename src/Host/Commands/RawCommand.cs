@@ -31,7 +31,8 @@ internal static class RawCommand
     private static Command Get()
     {
         var key = KeyArgument("KEY");
-        var command = new Command("get", "Print the value of a key; exit status 3 if the key is absent\n\nExample: ./tkv raw get hello") { key };
+        var command = new Command(
+            "get", "Print the value of a key; exit status 3 if the key is absent\n\nExample: ./tkv raw get hello") { key };
         command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
         {
             var keyBytes = Key(parsed, key);
@@ -104,7 +105,8 @@ internal static class RawCommand
     private static Command DeleteRange()
     {
         var (start, end) = (KeyArgument("START"), KeyArgument("END"));
-        // The client takes an empty key as an open end of the range. An unset variable in a script would then delete everything up to there.
+        // The client takes an empty key as an open end of the range. An unset variable in a script would then delete everything up
+        // to there.
         foreach (var bound in new[] { start, end })
         {
             bound.Validators.Add(result =>
@@ -250,7 +252,11 @@ internal static class RawCommand
         parsed.GetValue(ttl) is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
 
     internal static (Argument<string?> Start, Argument<string?> End) RangeArguments() =>
-        (new Argument<string?>("START") { Arity = ArgumentArity.ZeroOrOne, Description = "Start of the range, inclusive (default: the first key)" },
+        (new Argument<string?>("START")
+        {
+            Arity = ArgumentArity.ZeroOrOne,
+            Description = "Start of the range, inclusive (default: the first key)",
+        },
             new Argument<string?>("END")
             {
                 Arity = ArgumentArity.ZeroOrOne,

@@ -10,7 +10,8 @@ namespace TiKvActors.Host.Commands;
 internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>
-        new("region", "Regions: list, show, check, why, split, merge, transfer-leader, scatter, replicate\n\nExample: ./tkv ctl region list")
+        new("region",
+            "Regions: list, show, check, why, split, merge, transfer-leader, scatter, replicate\n\nExample: ./tkv ctl region list")
         {
             List(), Show(), Check(), Why(), Split(), Merge(), TransferLeader(), Scatter(), ReplicateCommand.Create(common),
         };
@@ -24,11 +25,18 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             HelpName = "NAME",
         };
         problem.AcceptOnlyFromAmong([.. Enum.GetValues<RegionProblem>().Where(p => p != RegionProblem.NoProblem).Select(Names.Of)]);
-        var sort = new Option<string>("--sort") { Description = "Order of the regions; those with the highest values come first", DefaultValueFactory = _ => "key" };
+        var sort = new Option<string>("--sort")
+        {
+            Description = "Order of the regions; those with the highest values come first",
+            DefaultValueFactory = _ => "key",
+        };
         sort.AcceptOnlyFromAmong("key", "size", "keys", "writes", "reads");
         var limit = Numbers.Option("--limit", "Maximum number of regions", 1000, 1, 10_000);
         var command = new Command(
-            "list", "List the regions with their sizes and loads\n\nExample: ./tkv ctl region list --sort writes --limit 10") { store, problem, sort, limit };
+            "list", "List the regions with their sizes and loads\n\nExample: ./tkv ctl region list --sort writes --limit 10")
+        {
+            store, problem, sort, limit,
+        };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
         {
             var (regions, hasMore) = await admin.ListRegionsAsync(
@@ -66,7 +74,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "check",
             "Count the regions that have a problem; exit status 1 if there are any\n\n"
-                + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n\nExample: ./tkv ctl region check");
+                + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n\n"
+                + "Example: ./tkv ctl region check");
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {
             var checkedRegions = await tikv.Admin.CheckRegionsAsync(cancellation);
@@ -122,7 +131,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var id = Id();
         var command = new Command(
             "why",
-            "Explain why a region is where it is: what PD considers, and what prevents a move or a merge; exit status 3 if it does not exist\n\n"
+            "Explain why a region is where it is: what PD considers, and what prevents a move or a merge; "
+                + "exit status 3 if it does not exist\n\n"
                 + "Example: ./tkv ctl region why 4") { id };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
         {
@@ -145,7 +155,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                     ["  store", "score", "obstacle"],
                     finding.Candidates.Select(c => new[]
                     {
-                        $"  {Text(c.StoreId)}", c.Score.ToString("0.##", CultureInfo.InvariantCulture), c.Obstacle.Length == 0 ? "-" : c.Obstacle,
+                        $"  {Text(c.StoreId)}", c.Score.ToString("0.##", CultureInfo.InvariantCulture),
+                        c.Obstacle.Length == 0 ? "-" : c.Obstacle,
                     }));
             }
         }));
@@ -194,7 +205,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         {
             var wanted = parsed.GetRequiredValue(starts).Select(text => (ReadOnlyMemory<byte>)keys.Parse(parsed, "KEY", text)).ToList();
             Print(
-                await admin.SplitRegionsAsync(wanted, parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw, cancellation), parsed, output);
+                await admin.SplitRegionsAsync(wanted, parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw, cancellation),
+                parsed, output);
         }));
         return command;
     }
@@ -204,15 +216,18 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var (id, into) = (Id(), new Argument<ulong>("INTO") { Description = "Id of the adjacent region that takes over the keys" });
         var command = new Command(
             "merge",
-            "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\nExample: ./tkv ctl region merge 4 8") { id, into };
+            "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
+                + "Example: ./tkv ctl region merge 4 8") { id, into };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.PrintStarted(output, await admin.MergeRegionAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(into), cancellation))));
+            OperatorCommand.PrintStarted(
+                output, await admin.MergeRegionAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(into), cancellation))));
         return command;
     }
 
     private Command TransferLeader()
     {
-        var (id, store) = (Id(), new Argument<ulong>("STORE") { Description = "Id of the store that shall lead the region; it has a replica" });
+        var (id, store) =
+            (Id(), new Argument<ulong>("STORE") { Description = "Id of the store that shall lead the region; it has a replica" });
         var command = new Command(
             "transfer-leader", "Let another store lead a region\n\nExample: ./tkv ctl region transfer-leader 4 2") { id, store };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
@@ -225,7 +240,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     {
         var id = Id();
         var command = new Command(
-            "scatter", "Move the replicas and the leader of a region to stores that have few\n\nExample: ./tkv ctl region scatter 4") { id };
+            "scatter",
+            "Move the replicas and the leader of a region to stores that have few\n\nExample: ./tkv ctl region scatter 4") { id };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
             OperatorCommand.PrintStarted(output, await admin.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation))));
         return command;

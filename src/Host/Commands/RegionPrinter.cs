@@ -7,35 +7,36 @@ using RegionInfo = TiKvActors.Client.RegionInfo;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// Prints regions as a table, in detail or as JSON. Boundaries are shown as the user keys that <c>raw</c>, <c>txn</c> and <c>ctl region split</c>
-/// take; those between keyspaces as the keys in requests.
+/// Prints regions as a table, in detail or as JSON. Boundaries are shown as the user keys that <c>raw</c>, <c>txn</c> and
+/// <c>ctl region split</c> take; those between keyspaces as the keys in requests.
 /// </summary>
 internal static class RegionPrinter
 {
     public delegate string KeyFormat(ReadOnlySpan<byte> key);
 
     public static void Table(Output output, IEnumerable<RegionInfo> regions, KeyFormat format) =>
-        output.Table(["region", "keyspace", "start", "end", "size", "writes", "reads", "leader", "peers (store/peer)", "problems"], regions.Select(r => new[]
-        {
-            Text(r.Region.Id),
-            Keyspace(r),
-            Boundary(r.StartKey, "first", format),
-            Boundary(r.EndKey, "last", format),
-            r.Status?.Statistics is { } s ? Sizes.Text(s.ApproximateSize) : "-",
-            Rate(r, s => s.WriteRequests),
-            Rate(r, s => s.ReadRequests),
-            Leader(r),
-            Peers(r.Region),
-            Problems(r),
-        }));
+        output.Table(["region", "keyspace", "start", "end", "size", "writes", "reads", "leader", "peers (store/peer)", "problems"],
+            regions.Select(r => new[]
+            {
+                Text(r.Region.Id),
+                Keyspace(r),
+                Boundary(r.StartKey, "first", format),
+                Boundary(r.EndKey, "last", format),
+                r.Status?.Statistics is { } s ? Sizes.Text(s.ApproximateSize) : "-",
+                Rate(r, s => s.WriteRequests),
+                Rate(r, s => s.ReadRequests),
+                Leader(r),
+                Peers(r.Region),
+                Problems(r),
+            }));
 
     /// <summary>Prints only the keys and the peers.</summary>
     public static void Ranges(Output output, IEnumerable<RegionInfo> regions, KeyFormat format) => output.Table(
         ["region", "keyspace", "start", "end", "peers (store/peer)"],
         regions.Select(r => new[]
         {
-            r.Region.Id == 0 ? "-" : Text(r.Region.Id), Keyspace(r), Boundary(r.StartKey, "first", format), Boundary(r.EndKey, "last", format),
-            r.Region.Peers.Count == 0 ? "-" : Peers(r.Region),
+            r.Region.Id == 0 ? "-" : Text(r.Region.Id), Keyspace(r), Boundary(r.StartKey, "first", format),
+            Boundary(r.EndKey, "last", format), r.Region.Peers.Count == 0 ? "-" : Peers(r.Region),
         }));
 
     public static void Details(Output output, RegionInfo region, KeyFormat format)
@@ -49,7 +50,8 @@ internal static class RegionPrinter
         output.Line($"peers   {Peers(region.Region)}");
         if (region.Status is not { } status)
             return;
-        output.Line($"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys");
+        output.Line(
+            $"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys");
         output.Line($"load    {Rate(region, s => s.WriteRequests)} writes, {Rate(region, s => s.ReadRequests)} reads");
         output.Line($"state   {Problems(region)}");
     }

@@ -63,5 +63,6 @@ internal static class ReplicateCommand
     }
 
     private static string Progress(Replication now) =>
-        $"{now.Regions - now.Incomplete} of {now.Regions} regions have {now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
+        $"{now.Regions - now.Incomplete} of {now.Regions} regions have "
+            + $"{now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
 }

@@ -19,7 +19,8 @@ internal static class SchedulerCommand
             if (result.Given<double>() is { } given && (given <= 0 || given > _longestPause.TotalSeconds))
                 result.AddError($"SECONDS must be more than 0 and at most {_longestPause.TotalSeconds}");
         });
-        return new("scheduler", "Schedulers, which spread regions and leaders over the stores: list, add, remove, pause, resume\n\nExample: ./tkv ctl scheduler list")
+        return new("scheduler", "Schedulers, which spread regions and leaders over the stores: list, add, remove, pause, resume\n\n"
+            + "Example: ./tkv ctl scheduler list")
         {
             List(common, keys),
             Change(common, keys, "add", "Start a scheduler", SchedulerChange.Add),
@@ -49,7 +50,8 @@ internal static class SchedulerCommand
                     Describe(s.Scheduler, Format), s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
                     s.RunningOperators.ToString(CultureInfo.InvariantCulture), s.Finding.Length == 0 ? "-" : s.Finding,
                 }));
-            output.Message($"can be added: {string.Join(", ", found.Names.Except(found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name)))}");
+            var added = found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name);
+            output.Message($"can be added: {string.Join(", ", found.Names.Except(added))}");
 
             string Format(ByteString regionKey) => keys.Format(parsed, admin.KeyOf(regionKey));
         }));
@@ -61,9 +63,15 @@ internal static class SchedulerCommand
     {
         var name = new Argument<string>("NAME") { Description = "Name of the scheduler, as 'list' shows it" };
         var store = new Option<ulong>("--store") { Description = "Store of evict-leader or grant-leader", HelpName = "ID" };
-        var start = new Option<string?>("--start") { Description = "First key of scatter-range; without it, the first of all keys", HelpName = "KEY" };
-        var end = new Option<string?>("--end") { Description = "End of scatter-range, exclusive; without it, after all keys", HelpName = "KEY" };
-        var command = new Command(verb, $"{description}\n\nExample: ./tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}") { name };
+        var start = new Option<string?>("--start")
+        {
+            Description = "First key of scatter-range; without it, the first of all keys",
+            HelpName = "KEY",
+        };
+        var end =
+            new Option<string?>("--end") { Description = "End of scatter-range, exclusive; without it, after all keys", HelpName = "KEY" };
+        var command = new Command(verb, $"{description}\n\nExample: "
+            + $"./tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}") { name };
         if (pause is not null)
             command.Add(pause);
         command.Add(store);

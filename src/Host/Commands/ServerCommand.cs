@@ -11,7 +11,8 @@ internal static class ServerCommand
     private const string Description = """
         Run one node of a cluster, until Ctrl-C or SIGTERM
 
-        Environment variables can replace options: TKV_CONFIG, TKV_ROLE, TKV_DATA, TKV_API, TKV_HOST, TKV_ADVERTISE_HOST, TKV_PORT, TKV_SEED.
+        Environment variables can replace options: TKV_CONFIG, TKV_ROLE, TKV_DATA, TKV_API, TKV_HOST, TKV_ADVERTISE_HOST, TKV_PORT,
+        TKV_SEED.
         Options override these variables, variables override --set and the --config files, and these override the defaults in hocon/.
 
         Example: three nodes on this machine, each in a terminal of its own
@@ -48,7 +49,8 @@ internal static class ServerCommand
         };
         var advertiseHost = new Option<string?>("--advertise-host")
         {
-            Description = "Name or address by which clients reach this node (default: --host); for mapped ports, see tikv.grpc.advertised-port",
+            Description =
+                "Name or address by which clients reach this node (default: --host); for mapped ports, see tikv.grpc.advertised-port",
             HelpName = "HOST",
         };
         var port = new Option<int?>("--port") { Description = "Port of the actor protocol (default: 2551)", HelpName = "PORT" };
@@ -57,7 +59,8 @@ internal static class ServerCommand
             if (result.Given<int>() is < 1 or > 65_535)
                 result.AddError("--port must be from 1 to 65535");
         });
-        var portOffset = new Option<int>("--port-offset") { Description = "Number to add to every port of this node (default: 0)", HelpName = "N" };
+        var portOffset =
+            new Option<int>("--port-offset") { Description = "Number to add to every port of this node (default: 0)", HelpName = "N" };
         portOffset.Validators.Add(result =>
         {
             if (result.Given<int>() is < 0 or > 60_000)
@@ -100,7 +103,8 @@ internal static class ServerCommand
                 PortOffset = parsed.GetValue(portOffset),
                 HasGrpc = !parsed.GetValue(noGrpc),
                 AllowsPlaintext = parsed.GetValue(allowPlaintext),
-                Seeds = parsed.GetValue(seed) is { Length: > 0 } seeds ? [.. seeds.SelectMany(Split)] : Split(SystemText.Variable("TKV_SEED")),
+                Seeds =
+                    parsed.GetValue(seed) is { Length: > 0 } seeds ? [.. seeds.SelectMany(Split)] : Split(SystemText.Variable("TKV_SEED")),
             };
             var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
             await new ServerRun(options, output).RunAsync(cancellation);

@@ -6,7 +6,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl store …</c>, which show the stores as PD sees them, remove stores, and change how much data and load they get.</summary>
+/// <summary>
+/// The commands <c>tkv ctl store …</c>, which show the stores as PD sees them, remove stores, and change how much data and load they get.
+/// </summary>
 internal static class StoreCommand
 {
     public static Command Create(CommonOptions common) =>
@@ -38,7 +40,8 @@ internal static class StoreCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
         var command = new Command(
             "show",
-            "Show one store, its weights and limit, and what its removal waits for; exit status 3 if it does not exist\n\nExample: ./tkv ctl store show 4") { id };
+            "Show one store, its weights and limit, and what its removal waits for; exit status 3 if it does not exist\n\n"
+                + "Example: ./tkv ctl store show 4") { id };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
         {
             var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
@@ -62,12 +65,14 @@ internal static class StoreCommand
         var command = new Command(
             "remove",
             "Move all data off a store, dead or alive, and remove it from the cluster; exit status 3 if it does not exist\n\n"
-                + "'show' reports the progress. The store's data directory cannot be used again.\n\nExample: ./tkv ctl store remove 4") { id, force };
+                + "'show' reports the progress. The store's data directory cannot be used again.\n\n"
+                + "Example: ./tkv ctl store remove 4") { id, force };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
         {
             var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
             await admin.RemoveStoreAsync(store.Store.Id, parsed.GetValue(force), cancellation);
-            output.Message($"store {Text(store.Store.Id)} is being removed; './tkv ctl store show {Text(store.Store.Id)}' shows the progress");
+            output.Message(
+                $"store {Text(store.Store.Id)} is being removed; './tkv ctl store show {Text(store.Store.Id)}' shows the progress");
         }));
         return command;
     }
@@ -92,8 +97,10 @@ internal static class StoreCommand
     {
         var (leaders, regions) = (Share("LEADERS", "leaders"), Share("REGIONS", "regions"));
         return Change(
-            common, "weight", "Set how many leaders and regions a store gets, compared with other stores; 1 is normal, 0 means none", "4 1 0.5",
-            [leaders, regions], parsed => [("leader-weight", parsed.GetRequiredValue(leaders)), ("region-weight", parsed.GetRequiredValue(regions))]);
+            common, "weight", "Set how many leaders and regions a store gets, compared with other stores; 1 is normal, 0 means none",
+            "4 1 0.5",
+            [leaders, regions],
+            parsed => [("leader-weight", parsed.GetRequiredValue(leaders)), ("region-weight", parsed.GetRequiredValue(regions))]);
 
         // PD takes one weight at a time, so both are checked first: an invalid second one must not leave the first one changed.
         static Argument<string> Share(string name, string what)
@@ -102,7 +109,8 @@ internal static class StoreCommand
             share.Validators.Add(result =>
             {
                 var text = result.Tokens[0].Value;
-                if (!double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var weight) || !double.IsFinite(weight) || weight < 0)
+                if (!double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var weight)
+                    || !double.IsFinite(weight) || weight < 0)
                     result.AddError($"{name} {text}: must be a number, at least 0");
             });
             return share;
@@ -113,7 +121,8 @@ internal static class StoreCommand
     {
         var limit = new Argument<string>("REPLICAS") { Description = "Number of replicas a minute" };
         return Change(
-            common, "limit", "Set how many replicas a store may get in a minute", "4 15", [limit], parsed => [("limit", parsed.GetRequiredValue(limit))]);
+            common, "limit", "Set how many replicas a store may get in a minute", "4 15", [limit],
+            parsed => [("limit", parsed.GetRequiredValue(limit))]);
     }
 
     private static Command Label(CommonOptions common)
@@ -171,7 +180,8 @@ internal static class StoreCommand
         ["store", "address", "state", "last heartbeat", "regions", "leaders", "size", "labels"],
         stores.Select(s => new[]
         {
-            Text(s.Store.Id), s.Store.Address, State(s), SinceLastHeartbeat(s), Text(s.Regions), Text(s.Leaders), Sizes.Text(s.RegionsSize), Labels(s),
+            Text(s.Store.Id), s.Store.Address, State(s), SinceLastHeartbeat(s), Text(s.Regions), Text(s.Leaders),
+            Sizes.Text(s.RegionsSize), Labels(s),
         }));
 
     private static void Details(Output output, StoreStatus store, Policy policy)
@@ -184,8 +194,10 @@ internal static class StoreCommand
         output.Line($"regions   {Text(store.Regions)}, leader of {Text(store.Leaders)}");
         output.Line($"labels    {Labels(store)}");
         output.Line($"size      {Sizes.Text(store.RegionsSize)}");
-        output.Line(string.Create(CultureInfo.InvariantCulture, $"scores    {store.LeaderScore:0.##} for leaders, {store.RegionScore:0.##} for regions"));
-        output.Line(string.Create(CultureInfo.InvariantCulture, $"weights   {policy.LeaderWeight} for leaders, {policy.RegionWeight} for regions"));
+        output.Line(string.Create(
+            CultureInfo.InvariantCulture, $"scores    {store.LeaderScore:0.##} for leaders, {store.RegionScore:0.##} for regions"));
+        output.Line(
+            string.Create(CultureInfo.InvariantCulture, $"weights   {policy.LeaderWeight} for leaders, {policy.RegionWeight} for regions"));
         output.Line(string.Create(CultureInfo.InvariantCulture, $"limit     {policy.Limit} new replicas a minute"));
         if (store.Condition == StoreCondition.Removing && store.RemainingMillis > 0)
             output.Line($"removed   in about {Duration(TimeSpan.FromMilliseconds(store.RemainingMillis))}");
@@ -237,7 +249,8 @@ internal static class StoreCommand
     private static string Labels(StoreStatus store) =>
         store.Store.Labels.Count == 0 ? "-" : string.Join(", ", store.Store.Labels.Select(l => $"{l.Key}={l.Value}"));
 
-    private static string Duration(TimeSpan time) => string.Create(CultureInfo.InvariantCulture, $"{(long)time.TotalHours:00}:{time:mm\\:ss}");
+    private static string Duration(TimeSpan time) =>
+        string.Create(CultureInfo.InvariantCulture, $"{(long)time.TotalHours:00}:{time:mm\\:ss}");
 
     private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

@@ -20,7 +20,8 @@ internal static class TimestampCommand
             if (result.Given<ulong>() > long.MaxValue)
                 result.AddError("TIMESTAMP is too large: its time is in the year 3084 or later");
         });
-        var command = new Command("tso", "Request a timestamp from PD, or show the time of a given one\n\nExample: ./tkv ctl tso") { given };
+        var command = new Command(
+            "tso", "Request a timestamp from PD, or show the time of a given one\n\nExample: ./tkv ctl tso") { given };
         command.SetAction(async (parsed, cancellation) =>
         {
             var output = common.Output(parsed);

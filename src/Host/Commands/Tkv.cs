@@ -4,7 +4,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The root of the program: parses the command line, runs the command, and turns every failure into a message and an exit status.</summary>
+/// <summary>
+/// The root of the program: parses the command line, runs the command, and turns every failure into a message and an exit status.
+/// </summary>
 public static class Tkv
 {
     public static Task<int> RunAsync(string[] args, InvocationConfiguration io, CancellationToken cancellation = default) =>

@@ -38,7 +38,8 @@ internal static class TransferCommands
         var command = new Command(
             "import",
             "Store every key<TAB>value line of a file\n\n"
-                + "\\xNN stands for any byte. With a third field, ttl=SECONDS, the key expires that many seconds after the import, otherwise never.\n"
+                + "\\xNN stands for any byte. With a third field, ttl=SECONDS, the key expires that many seconds after the import, "
+                + "otherwise never.\n"
                 + "If a file has more than 96 MiB of data, regions are first split and spread over the stores."
                 + "\n\nExample: ./tkv raw import words.tsv") { file, fromLine };
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
@@ -56,8 +57,8 @@ internal static class TransferCommands
             var progress = new ProgressLine(
                 parsed.InvocationConfiguration.Error, "import", input.Length, !Console.IsErrorRedirected);
             var importer = new Importer(
-                (lines, c) => client.Raw.BatchPutAsync([.. lines.Select(l => new RawKeyValue(l.Key, l.Value, l.Ttl))], null, c), progress.Report,
-                keys.IsHex(parsed));
+                (lines, c) => client.Raw.BatchPutAsync([.. lines.Select(l => new RawKeyValue(l.Key, l.Value, l.Ttl))], null, c),
+                progress.Report, keys.IsHex(parsed));
             try
             {
                 await importer.RunAsync(input, parsed.GetValue(fromLine), cancellation);
@@ -69,7 +70,8 @@ internal static class TransferCommands
                 throw new CommandException(
                     exitCode,
                     $"{message}\n"
-                        + $"tkv: the first {importer.ImportedLines} lines are stored; resume with --from-line {importer.ImportedLines + 1}");
+                        + $"tkv: the first {importer.ImportedLines} lines are stored; "
+                        + $"resume with --from-line {importer.ImportedLines + 1}");
             }
 
             progress.Done();

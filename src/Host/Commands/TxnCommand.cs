@@ -4,7 +4,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv txn …</c>, which run operations and transactions on transactional keys. These are separate from raw keys.</summary>
+/// <summary>
+/// The commands <c>tkv txn …</c>, which run operations and transactions on transactional keys. These are separate from raw keys.
+/// </summary>
 internal static class TxnCommand
 {
     private static readonly CommonOptions _common = new();
@@ -28,7 +30,8 @@ internal static class TxnCommand
     private static Command Get()
     {
         var key = new Argument<string>("KEY");
-        var command = new Command("get", "Print the value of a key; exit status 3 if the key is absent\n\nExample: ./tkv txn get hello") { key };
+        var command = new Command(
+            "get", "Print the value of a key; exit status 3 if the key is absent\n\nExample: ./tkv txn get hello") { key };
         command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
         {
             var text = parsed.GetRequiredValue(key);
@@ -49,7 +52,8 @@ internal static class TxnCommand
         var value = ValueInput.AddArgument(command, _keys);
         command.SetAction((parsed, cancellation) => WithSession(
             parsed, cancellation,
-            async session => await session.PutAsync(parsed.GetRequiredValue(key), await value.ReadAsync(parsed, cancellation), cancellation)));
+            async session =>
+                await session.PutAsync(parsed.GetRequiredValue(key), await value.ReadAsync(parsed, cancellation), cancellation)));
         return command;
     }
 
@@ -112,9 +116,9 @@ internal static class TxnCommand
             "shell",
             "Run operations interactively\n\n"
                 + $"Operations: {TxnSession.Operations}. exit or quit ends the shell.\n\n"
-                + "Without begin, each operation is its own transaction. Put words that contain blanks in quotes. An operation that fails rolls back its "
-                + "transaction; it also ends the shell if the input is not a terminal. A transaction that is open at the end is rolled back, with "
-                + "exit status 1 if it has written anything.\n\n"
+                + "Without begin, each operation is its own transaction. Put words that contain blanks in quotes. "
+                + "An operation that fails rolls back its transaction; it also ends the shell if the input is not a terminal. "
+                + "A transaction that is open at the end is rolled back, with exit status 1 if it has written anything.\n\n"
                 + "Example: ./tkv txn shell");
         command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
         {
@@ -147,7 +151,8 @@ internal static class TxnCommand
         return lines.NextLineAsync(cancellation);
     }
 
-    private static TxnSession Session(ParseResult parsed, TransactionApi client, Output output, string operations = TxnSession.Operations) =>
+    private static TxnSession Session(
+        ParseResult parsed, TransactionApi client, Output output, string operations = TxnSession.Operations) =>
         new(client, output, text => _keys.Parse(parsed, "word", text), bytes => _keys.Format(parsed, bytes), operations);
 
     private static Task<int> WithSession(ParseResult parsed, CancellationToken cancellation, Func<TxnSession, Task> run) =>

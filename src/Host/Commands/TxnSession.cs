@@ -9,7 +9,8 @@ namespace TiKvActors.Host.Commands;
 /// <param name="format">Converts a key or value to text.</param>
 /// <param name="operations">The operations that the message about an unknown one lists.</param>
 internal sealed partial class TxnSession(
-    TransactionApi client, Output output, Func<string, byte[]> parse, Func<byte[], string> format, string operations = TxnSession.Operations)
+    TransactionApi client, Output output, Func<string, byte[]> parse, Func<byte[], string> format,
+    string operations = TxnSession.Operations)
     : IAsyncDisposable
 {
     public const string Steps = "get KEY, put KEY VALUE, insert KEY VALUE, delete KEY, lock KEY, scan [START [END]]";
@@ -19,7 +20,8 @@ internal sealed partial class TxnSession(
     private const string NotCommitted = "the transaction was not committed: it was rolled back, and none of its writes took effect";
 
     /// <summary>
-    /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations that follow must not run outside of it.
+    /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations that follow must not
+    /// run outside of it.
     /// </summary>
     private Transaction? _begun;
 
@@ -52,27 +54,29 @@ internal sealed partial class TxnSession(
 
     /// <param name="options">Null for all keys of the range, with their values.</param>
     /// <exception cref="TikvException"/>
-    public Task ScanAsync(string start, string end, ScanOptions? options, CancellationToken cancellation) => InTransactionAsync(async transaction =>
-    {
-        await foreach (var (key, value) in transaction.ScanAsync(parse(start), parse(end), options, cancellation))
+    public Task ScanAsync(string start, string end, ScanOptions? options, CancellationToken cancellation) =>
+        InTransactionAsync(async transaction =>
         {
-            if (options is { KeysOnly: true })
-                PrintKey(format(key));
-            else
-                Print(format(key), value);
-        }
-    }, cancellation);
+            await foreach (var (key, value) in transaction.ScanAsync(parse(start), parse(end), options, cancellation))
+            {
+                if (options is { KeysOnly: true })
+                    PrintKey(format(key));
+                else
+                    Print(format(key), value);
+            }
+        }, cancellation);
 
     /// <summary>
-    /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at the next quote. Quotes
-    /// elsewhere are ordinary characters.
+    /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at the next quote.
+    /// Quotes elsewhere are ordinary characters.
     /// </summary>
     /// <exception cref="CommandException">A quoted word has no end.</exception>
     public static IReadOnlyList<string> Split(string line)
     {
         var words = Words().Match(line);
         return words.Success ? [.. words.Groups["word"].Captures.Select(word => word.Value)] : throw new CommandException(
-            ExitCode.BadUsage, $"{line}: a word that begins with a quote must end at the next quote; inside it, write \\x22 for \" and \\x27 for '");
+            ExitCode.BadUsage,
+            $"{line}: a word that begins with a quote must end at the next quote; inside it, write \\x22 for \" and \\x27 for '");
     }
 
     /// <summary>Rolls back the transaction that is open, if there is one.</summary>
@@ -85,7 +89,9 @@ internal sealed partial class TxnSession(
             throw new CommandException(ExitCode.Failed, NotCommitted);
     }
 
-    /// <summary>Rolls back the open transaction after a failure. The failure decides the exit status, so lost writes are only reported.</summary>
+    /// <summary>
+    /// Rolls back the open transaction after a failure. The failure decides the exit status, so lost writes are only reported.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         if (HasWritten)
@@ -127,7 +133,8 @@ internal sealed partial class TxnSession(
         }
 
         if (!_begun.IsOpen)
-            throw new CommandException(ExitCode.Failed, "the transaction has failed and was rolled back: enter rollback, then begin a new one");
+            throw new CommandException(
+                ExitCode.Failed, "the transaction has failed and was rolled back: enter rollback, then begin a new one");
         try
         {
             await operation(_begun);

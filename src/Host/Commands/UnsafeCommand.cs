@@ -43,7 +43,8 @@ internal static class UnsafeCommand
             return;
         output.Flush();
         if (Console.IsInputRedirected)
-            throw new CommandException(ExitCode.BadUsage, "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes");
+            throw new CommandException(
+                ExitCode.BadUsage, "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes");
         await Console.Error.WriteAsync($"{question} Type yes to go on: ");
         if ((await Console.In.NextLineAsync(cancellation))?.Trim() != "yes")
             throw new CommandException(ExitCode.Failed, "not confirmed: this step was not begun");
@@ -70,7 +71,8 @@ internal static class UnsafeCommand
 
             await confirm($"{char.ToUpperInvariant(stores[0])}{stores[1..]} can never return.");
             var told = found.LostRanges.Count;
-            found = await UntilAsync(isConfirmed: true, fills: false, now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 });
+            found = await UntilAsync(
+                isConfirmed: true, fills: false, now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 });
             var lost = found.LostRanges;
             if (lost.Count > 0)
             {
@@ -79,7 +81,8 @@ internal static class UnsafeCommand
                     Show(found, format);
                 await confirm($"{Count(lost.Count, "empty region")} will be created for the keys without any voter.");
                 await UntilAsync(
-                    isConfirmed: true, fills: true, now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 });
+                    isConfirmed: true, fills: true,
+                    now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 });
             }
 
             End(lost, format);
@@ -104,7 +107,8 @@ internal static class UnsafeCommand
                 }
 
                 if (TimeProvider.System.GetElapsedTime(since) > patience)
-                    throw new CommandException(ExitCode.Failed, $"no progress for {patience.TotalSeconds:0} s: {told}. Repeat the command to go on");
+                    throw new CommandException(
+                        ExitCode.Failed, $"no progress for {patience.TotalSeconds:0} s: {told}. Repeat the command to go on");
                 await Task.Delay(_pollInterval, cancellation);
             }
         }
@@ -118,14 +122,16 @@ internal static class UnsafeCommand
         {
             if (found.Regions.Count > 0)
             {
-                output.Message($"{Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. The last writes may be lost:");
+                output.Message($"{Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
+                    + "The last writes may be lost:");
                 Show(found.Regions, format);
             }
 
             if (found.LostRanges.Count > 0)
             {
-                output.Message($"{Count(found.LostRanges.Count, "key range")} without any voter. The data is lost, even if a learner has a copy. "
-                    + "The keys can't be used until they have new regions:");
+                output.Message(
+                    $"{Count(found.LostRanges.Count, "key range")} without any voter. The data is lost, even if a learner has a copy. "
+                        + "The keys can't be used until they have new regions:");
                 Show(found.LostRanges, format);
             }
         }
@@ -142,7 +148,8 @@ internal static class UnsafeCommand
             if (output.Json)
                 Json(lost, format);
             else
-                output.Line($"all regions have leaders: {Count(_recovered.Count, "region")} recovered, {Count(lost.Count, "empty region")} created");
+                output.Line($"all regions have leaders: {Count(_recovered.Count, "region")} recovered, "
+                    + $"{Count(lost.Count, "empty region")} created");
         }
 
         private void Json(IReadOnlyList<RegionInfo> lost, RegionPrinter.KeyFormat format) => output.JsonLine(json =>
@@ -168,5 +175,6 @@ internal static class UnsafeCommand
         });
     }
 
-    private static string Count(int count, string what) => string.Create(CultureInfo.InvariantCulture, $"{count} {what}{(count == 1 ? "" : "s")}");
+    private static string Count(int count, string what) =>
+        string.Create(CultureInfo.InvariantCulture, $"{count} {what}{(count == 1 ? "" : "s")}");
 }

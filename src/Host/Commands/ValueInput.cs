@@ -17,7 +17,8 @@ internal sealed class ValueInput
         HelpName = "FILE|-",
     };
 
-    private ValueInput(Command command, KeyNotation keys, string name, Func<ParseResult, string?> typed, Func<CommandResult, SymbolResult?> find)
+    private ValueInput(
+        Command command, KeyNotation keys, string name, Func<ParseResult, string?> typed, Func<CommandResult, SymbolResult?> find)
     {
         (_keys, _name, _typed) = (keys, name, typed);
         command.Add(_file);

@@ -46,7 +46,8 @@ internal sealed class ManagementServer : IAsyncDisposable
     {
         web.MapGet("/alive", () => Results.Text("alive\n"));
         web.MapGet("/ready", () => ReadyAsync(host));
-        web.MapGet("/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
+        web.MapGet(
+            "/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
         web.MapDelete("/cluster/members/{address}", (string address) => Change(host, settings, address, "leave"));
         web.MapPut("/cluster/members/{address}", (string address, string? operation) => Change(host, settings, address, operation));
         MetricsPage.Map(web);

@@ -3,7 +3,9 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Host.Playground;
 
-/// <summary>One store of a playground, which can be stopped and started again with its data. Not thread-safe: call one method at a time.</summary>
+/// <summary>
+/// One store of a playground, which can be stopped and started again with its data. Not thread-safe: call one method at a time.
+/// </summary>
 internal interface IPlaygroundNode
 {
     int Number { get; }

@@ -5,7 +5,8 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Runs in the process that <see cref="NodeProcess"/> starts: serves until standard input is closed or has the command to stop. Each line gets one answer.
+/// Runs in the process that <see cref="NodeProcess"/> starts: serves until standard input is closed or has the command to stop. Each line
+/// gets one answer.
 /// </summary>
 internal sealed class NodeRunner
 {

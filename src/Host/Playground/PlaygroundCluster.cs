@@ -11,8 +11,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Runs a cluster on this machine. Each store is an actor system with its own data directory and port, in this process or in its own, and the stores
-/// communicate through Akka.Remote on loopback. Commands on standard input stop and start single stores.
+/// Runs a cluster on this machine. Each store is an actor system with its own data directory and port, in this process or in its own, and
+/// the stores communicate through Akka.Remote on loopback. Commands on standard input stop and start single stores.
 /// </summary>
 internal sealed class PlaygroundCluster : IAsyncDisposable
 {
@@ -40,7 +40,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         await StartAsync();
         var running = _nodes.Where(n => n.IsRunning).ToList();
         await ServingAsync(running, cancellation);
-        var management = string.Join(", ", running.Select(n => PlaygroundAddress.ManagementOf(n.Number, _options)).Where(m => m.Enabled).Select(m => m.Url));
+        var management = string.Join(
+            ", ", running.Select(n => PlaygroundAddress.ManagementOf(n.Number, _options)).Where(m => m.Enabled).Select(m => m.Url));
         _output.Line(
             string.Create(CultureInfo.InvariantCulture, $"ready in {watch.Elapsed.TotalSeconds:0.0} s: ")
             + $"actor protocol {string.Join(", ", running.Select(n => n.Endpoint))}"
@@ -106,16 +107,19 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         var empty = _nodes.Select(n => n.Number).Where(n => !StoreEngines.Exist(PlaygroundNode.DirectoryOf(Root, n))).ToHashSet();
         var starting = _nodes.Select(TryStartAsync).ToList();
         var starts = await WaitAsync(Task.WhenAll(starting), () => Task.FromResult(string.Join(
-            "; ", _nodes.Where((_, i) => !starting[i].IsCompleted).Select(n => $"store {n.Number} is still opening its directory and ports"))));
+            "; ",
+            _nodes.Where((_, i) => !starting[i].IsCompleted).Select(n => $"store {n.Number} is still opening its directory and ports"))));
         var down = _nodes.Zip(starts, (node, failure) => (node.Number, Failure: failure)).Where(s => s.Failure is not null).ToList();
         if (down.Count == 0)
             return;
         var obstacle = true switch
         {
-            _ when down.Count * 2 >= _nodes.Count => $"only {_nodes.Count - down.Count} of {_nodes.Count} stores can start, which is not a majority",
+            _ when down.Count * 2 >= _nodes.Count =>
+                $"only {_nodes.Count - down.Count} of {_nodes.Count} stores can start, which is not a majority",
             _ when 2 * down.Count(s => s.Number <= _options.Pds) >= _options.Pds =>
                 "clients cannot connect without a majority of the stores that can run PD",
-            _ when down.Any(s => s.Failure is not CorruptionException && empty.Contains(s.Number)) => "a new cluster needs all of its stores to start",
+            _ when down.Any(s => s.Failure is not CorruptionException && empty.Contains(s.Number)) =>
+                "a new cluster needs all of its stores to start",
             _ => null,
         };
         var reasons = down.Select(s => (s.Number, Failures.Describe(s.Failure!).Message)).ToList();
@@ -155,13 +159,16 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         catch (TimeoutException)
         {
             throw new CommandException(
-                ExitCode.Failed, $"the stores were not ready within {_startTimeout.TotalSeconds:0} s: PD needs a majority of the stores that can run it");
+                ExitCode.Failed,
+                $"the stores were not ready within {_startTimeout.TotalSeconds:0} s: PD needs a majority of the stores that can run it");
         }
 
-        var pds = running.Where(n => n.Number <= _options.Pds).Select(n => PlaygroundAddress.GrpcOf(n.Number, _options)).Where(g => g.Enabled).ToList();
+        var pds = running.Where(n => n.Number <= _options.Pds).Select(n => PlaygroundAddress.GrpcOf(n.Number, _options))
+            .Where(g => g.Enabled).ToList();
         if (pds.Count == 0)
             return;
-        var options = new TikvClientOptions { ConnectTimeout = _startTimeout, CallTimeout = _startTimeout, Tls = pds[0].Common.Tls.ForClients() };
+        var options =
+            new TikvClientOptions { ConnectTimeout = _startTimeout, CallTimeout = _startTimeout, Tls = pds[0].Common.Tls.ForClients() };
         await using var client = await WaitAsync(
             TikvClient.ConnectAsync(string.Join(',', pds.Select(p => p.PdAddress)), options, cancellation),
             () => MissingAsync("no connection to PD", running));
@@ -187,11 +194,14 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     /// <summary>Describes what the cluster lacks, and then what each store lacks that isn't ready.</summary>
     private static async Task<string> MissingAsync(string ofCluster, IEnumerable<IPlaygroundNode> running)
     {
-        var stores = await Task.WhenAll(running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; store {n.Number}: {what}" : ""));
+        var stores = await Task.WhenAll(
+            running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; store {n.Number}: {what}" : ""));
         return ofCluster + string.Concat(stores);
     }
 
-    /// <summary>Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.</summary>
+    /// <summary>
+    /// Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.
+    /// </summary>
     private async Task ExecuteCommandsAsync(TextReader commands, CancellationToken cancellation)
     {
         try

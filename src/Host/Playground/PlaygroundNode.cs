@@ -51,7 +51,8 @@ internal sealed class PlaygroundNode(
         try
         {
             _host = await TikvHost.StartAsync(
-                Node().ToConfig(), TikvHost.SystemName, new StorageSetup { BlockCache = blockCache }, new StatusPagesSetup(MetricsPage.Map));
+                Node().ToConfig(), TikvHost.SystemName, new StorageSetup { BlockCache = blockCache },
+                new StatusPagesSetup(MetricsPage.Map));
         }
         catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
         {
@@ -89,8 +90,8 @@ internal sealed class PlaygroundNode(
     }
 
     /// <summary>
-    /// Returns the checksum of every region with a peer on this store, as <c>REGION@APPLIED-INDEX=CHECKSUM/KEYS</c>, separated by blanks. Empty while
-    /// the engines are closed.
+    /// Returns the checksum of every region with a peer on this store, as <c>REGION@APPLIED-INDEX=CHECKSUM/KEYS</c>, separated by blanks.
+    /// Empty while the engines are closed.
     /// </summary>
     public string Checksums()
     {

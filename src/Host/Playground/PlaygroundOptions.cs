@@ -25,7 +25,9 @@ public sealed record PlaygroundOptions
 
     public required int PortOffset { get; init; }
 
-    /// <summary>The port by which others reach each store, if they connect through a relay. Empty if they connect to the store's own port.</summary>
+    /// <summary>
+    /// The port by which others reach each store, if they connect through a relay. Empty if they connect to the store's own port.
+    /// </summary>
     public IReadOnlyList<int> PublicPorts { get; init; } = [];
 
     /// <summary>A HOCON file with settings for every store; null for none.</summary>

@@ -13,8 +13,8 @@ internal static partial class SeedList
     private const string Loopback = "127.0.0.1";
 
     /// <summary>
-    /// Returns the members as <c>id@host:port</c>. Seeds with ids keep them. Others are numbered in the order of their addresses, so that every node
-    /// assigns the same ids, in whatever order it lists the seeds.
+    /// Returns the members as <c>id@host:port</c>. Seeds with ids keep them. Others are numbered in the order of their addresses, so that
+    /// every node assigns the same ids, in whatever order it lists the seeds.
     /// </summary>
     /// <param name="seeds"><c>host:port</c>, <c>id@host:port</c> or <c>akka.tcp://tikv@host:port</c>.</param>
     /// <param name="host">The node's own host. If it is a name of the loopback address, seeds on loopback get the same name.</param>
@@ -46,7 +46,8 @@ internal static partial class SeedList
         var address = seed[(at + 1)..].TrimEnd('/');
         var colon = address.LastIndexOf(':');
         ulong id = 0;
-        if (colon < 1 || !int.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port) || port is 0 or > 65_535
+        if (colon < 1 || !int.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+            || port is 0 or > 65_535
             || (at >= 0 && !seed.Contains("://", StringComparison.Ordinal)
                 && (!ulong.TryParse(seed.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out id) || id == 0)))
         {

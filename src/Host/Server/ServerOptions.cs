@@ -9,7 +9,9 @@ using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Host.Server;
 
-/// <summary>The options of <c>tkv server</c>. Flags win over environment variables, these over files, and these over the defaults.</summary>
+/// <summary>
+/// The options of <c>tkv server</c>. Flags win over environment variables, these over files, and these over the defaults.
+/// </summary>
 internal sealed record ServerOptions
 {
     public const int DefaultPort = 2551;

@@ -63,7 +63,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     }
 
     /// <summary>
-    /// Checks that the seeds name this node as it names itself. Other nodes reach it only by that name; with another one it would wait for itself forever.
+    /// Checks that the seeds name this node as it names itself. Other nodes reach it only by that name; with another one it would wait for
+    /// itself forever.
     /// </summary>
     private static async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
     {
@@ -75,7 +76,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         {
             throw new CommandException(
                 ExitCode.BadUsage,
-                $"--seed {other} is this node, which calls itself {self}: start it with --host {other[..other.LastIndexOf(':')]}, or name it {self} on every node");
+                $"--seed {other} is this node, which calls itself {self}: "
+                    + $"start it with --host {other[..other.LastIndexOf(':')]}, or name it {self} on every node");
         }
     }
 

@@ -31,7 +31,8 @@ internal static partial class HoconSyntax
         new($"line {text.AsSpan(0, at.Index).Count('\n') + 1}: {at.Value} {what}");
 
     /// <summary>
-    /// Matches whole strings and comments, so that brackets in them don't count; brackets; and a quote that doesn't begin a complete string.
+    /// Matches whole strings and comments, so that brackets in them don't count; brackets; and a quote that doesn't begin a
+    /// complete string.
     /// </summary>
     [GeneratedRegex("""
         \"{3}.*?\"{3}|"(?:\\.|[^"\\\n])*"|(?:\#|//)[^\n]*|[{}\[\]"]

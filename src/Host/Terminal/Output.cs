@@ -4,8 +4,8 @@ using Spectre.Console;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Prints a command's output. Results go to standard output: tables for people, or one JSON document or JSON lines with <c>--json</c>. Messages and
-/// progress go to standard error.
+/// Prints a command's output. Results go to standard output: tables for people, or one JSON document or JSON lines with <c>--json</c>.
+/// Messages and progress go to standard error.
 /// </summary>
 public sealed class Output(TextWriter results, TextWriter messages, bool json)
 {
@@ -53,7 +53,8 @@ public sealed class Output(TextWriter results, TextWriter messages, bool json)
     }
 
     /// <summary>
-    /// Tables are never wrapped: a key that is cut at the edge of the terminal can't be copied. There is room for the largest value, escaped.
+    /// Tables are never wrapped: a key that is cut at the edge of the terminal can't be copied. There is room for the largest value,
+    /// escaped.
     /// </summary>
     private sealed class WideOutput(TextWriter writer) : IAnsiConsoleOutput
     {

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Refuses arguments and environment variables that are not UTF-8. .NET replaces invalid bytes by U+FFFD, so two different keys could become the
-/// same. The operating system's own copy shows whether a U+FFFD was typed or replaces a byte.
+/// Refuses arguments and environment variables that are not UTF-8. .NET replaces invalid bytes by U+FFFD, so two different keys could
+/// become the same. The operating system's own copy shows whether a U+FFFD was typed or replaces a byte.
 /// </summary>
 internal static class SystemText
 {

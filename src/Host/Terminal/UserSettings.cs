@@ -99,7 +99,8 @@ internal static class UserSettings
         foreach (var (name, value) in given.GetObject().Items)
         {
             if (!names.TryGetValue(name, out var meant))
-                throw new FormatException($"{path}.{name} is not a setting; {path} has {string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}");
+                throw new FormatException(
+                    $"{path}.{name} is not a setting; {path} has {string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}");
             if (value.IsEmpty)
                 throw new FormatException($"{path}.{name} has no value");
             CheckNames($"{path}.{name}", value, meant);

@@ -3,7 +3,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Transfer;
 
-/// <summary>Adds the time to live to each pair. TiKV's protocol returns it for only one key at a time, so many requests are sent in parallel.</summary>
+/// <summary>
+/// Adds the time to live to each pair. TiKV's protocol returns it for only one key at a time, so many requests are sent in parallel.
+/// </summary>
 public static class Exporter
 {
     public const int RequestsInFlight = 256;

@@ -14,8 +14,8 @@ internal static class SplitKeys
     private const int SamplesPerPart = 32;
 
     /// <summary>
-    /// Returns keys that divide the data of a file into parts of about half a region, in key order. The file need not be sorted. Returns no keys if
-    /// the data fits into one region.
+    /// Returns keys that divide the data of a file into parts of about half a region, in key order. The file need not be sorted. Returns no
+    /// keys if the data fits into one region.
     /// </summary>
     /// <param name="file">A seekable stream of <see cref="TransferLine"/>s. It stays open, at an unspecified position.</param>
     public static IReadOnlyList<byte[]> Choose(Stream file, bool hex, long regionSize = RegionSize)

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Host.Transfer;
 
 /// <summary>
-/// A line of <c>raw import</c> and <c>raw export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if the key expires. Key and value are
-/// either hexadecimal, or escaped so that they contain no tab or newline.
+/// A line of <c>raw import</c> and <c>raw export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if the key expires. Key and
+/// value are either hexadecimal, or escaped so that they contain no tab or newline.
 /// </summary>
 /// <param name="Ttl">The time to live, in whole seconds; null if the key never expires.</param>
 public readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)

@@ -8,7 +8,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
-/// Runs one transaction for an owner, the actor that sends the requests. Requests are carried out one after another, in the order of arrival.
+/// Runs one transaction for an owner, the actor that sends the requests. Requests are carried out one after another,
+/// in the order of arrival.
 /// <code>
 ///   New ──Begin──► Open ──Commit or Rollback; fatal error; owner ended or silent; node leaves──► Ended ──► (stops)
 ///    └─────────────────────────(any other request: the session is unknown)─────────────────────────┘
@@ -178,16 +179,19 @@ internal sealed class Session : UntypedActor, IWithTimers
     {
         if (_waiting.Count >= _host.Settings.MaxWaiting)
             return SessionErrors.Of(
-                Kind.ServerIsBusy, $"{_waiting.Count} requests of this session are already waiting: wait for responses before you send more");
+                Kind.ServerIsBusy,
+                $"{_waiting.Count} requests of this session are already waiting: wait for responses before you send more");
         if (request is not (TxnPutRequest or TxnDeleteRequest or TxnLockRequest))
             return null;
         var bytes = request.CalculateSize();
         if (_bytes + bytes > _host.Settings.MaxSessionBytes)
             return SessionErrors.Of(
-                Kind.TooLarge, $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: use several transactions");
+                Kind.TooLarge,
+                $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: use several transactions");
         if (!_host.TryReserve(bytes))
             return SessionErrors.Of(
-                Kind.ServerIsBusy, "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): begin again later");
+                Kind.ServerIsBusy,
+                "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): begin again later");
         _bytes += bytes;
         return null;
     }
@@ -223,7 +227,8 @@ internal sealed class Session : UntypedActor, IWithTimers
             StartNextRequest();
     }
 
-    private void RollBack(string why) => End(SessionErrors.Of(Kind.Aborted, $"session {_name} was rolled back, because {why}: begin a new transaction"));
+    private void RollBack(string why) =>
+        End(SessionErrors.Of(Kind.Aborted, $"session {_name} was rolled back, because {why}: begin a new transaction"));
 
     /// <summary>
     /// Ends the session. Rolls back the transaction unless it is being committed. The request that is being carried out still gets its

@@ -138,5 +138,6 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
 
     private async Task<TikvClient> ConnectAsync() => Access is { } access
         ? await access.ConnectAsync().ConfigureAwait(false)
-        : throw new ConnectionFailedException("transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)");
+        : throw new ConnectionFailedException(
+            "transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)");
 }

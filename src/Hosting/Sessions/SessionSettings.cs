@@ -45,9 +45,13 @@ internal sealed record SessionSettings
         };
 
         TimeSpan Time(string key, bool zero) => txn.ReadTimeSpan(key) is var time && (time > TimeSpan.Zero || zero && time == TimeSpan.Zero)
-            ? time : throw new ArgumentException($"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive{(zero ? " or 0" : "")}");
+            ? time
+            : throw new ArgumentException(
+                $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive{(zero ? " or 0" : "")}");
 
         long Positive(string key, long? value) =>
-            value > 0 ? value.Value : throw new ArgumentException($"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive");
+            value > 0
+                ? value.Value
+                : throw new ArgumentException($"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive");
     }
 }

@@ -56,11 +56,13 @@ internal sealed class SessionTransaction(Transaction transaction, string name, l
         {
             await ExecuteAsync(request, response).ConfigureAwait(false);
             // Other requests can't be split into smaller ones, and a commit that has succeeded must be reported as such.
-            if (request is TxnGetRequest or TxnScanRequest or TxnLockRequest && response.CalculateSize() is var size && size > maxResponseBytes)
+            if (request is TxnGetRequest or TxnScanRequest or TxnLockRequest && response.CalculateSize() is var size
+                && size > maxResponseBytes)
             {
                 response = request.NewResponse();
                 response.Error = SessionErrors.Of(Kind.Invalid,
-                    $"the response has {size} bytes, the caller accepts {maxResponseBytes}: request fewer keys, or set max_response_bytes in TxnBeginRequest");
+                    $"the response has {size} bytes, the caller accepts {maxResponseBytes}: "
+                        + "request fewer keys, or set max_response_bytes in TxnBeginRequest");
             }
             else if (request is TxnPutRequest or TxnDeleteRequest or TxnLockRequest)
             {
@@ -129,7 +131,8 @@ internal sealed class SessionTransaction(Transaction transaction, string name, l
             case (TxnCommitRequest commit, TxnCommitResponse committed):
                 if (commit.Writes != _writes)
                     throw new TxnAbortedException(
-                        $"the commit says that there were {commit.Writes} put, delete and lock requests, but the session has carried out {_writes}: "
+                        $"the commit says that there were {commit.Writes} put, delete and lock requests, "
+                            + $"but the session has carried out {_writes}: "
                             + "a request was lost, or the caller miscounted; the transaction is rolled back");
                 await transaction.CommitAsync(CancellationToken.None).ConfigureAwait(false);
                 committed.CommitTimestamp = transaction.CommitTimestamp ?? 0;
@@ -148,7 +151,8 @@ internal sealed class SessionTransaction(Transaction transaction, string name, l
         // Ask for one pair more than the limit, to learn whether the scan has to continue.
         var options = new ScanOptions { Limit = limit + 1, Reverse = scan.Reverse, KeysOnly = scan.KeyOnly };
         var size = 0L;
-        await foreach (var (key, value) in transaction.ScanAsync(scan.StartKey.Memory, scan.EndKey.Memory, options, _end.Token).ConfigureAwait(false))
+        await foreach (var (key, value) in transaction.ScanAsync(
+            scan.StartKey.Memory, scan.EndKey.Memory, options, _end.Token).ConfigureAwait(false))
         {
             var found = new TxnValue { Key = UnsafeByteOperations.UnsafeWrap(key), Value = UnsafeByteOperations.UnsafeWrap(value) };
             // Leave room for the rest of the response: the key with which to continue, and the primary key.

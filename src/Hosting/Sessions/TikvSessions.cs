@@ -7,9 +7,9 @@ using TiKvActors.Actors.Sharding;
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
-/// Provides transactions for actors that send plain messages to <c>/user/tikv/txn</c> (docs/concepts/transactions.md). <see cref="TikvHost"/> starts
-/// it. An application that runs a node in its own actor system must call <c>TikvSessions.Get(system)</c> on every node, or list this
-/// extension in akka.extensions. Needs a cluster and its meta group.
+/// Provides transactions for actors that send plain messages to <c>/user/tikv/txn</c> (docs/concepts/transactions.md).
+/// <see cref="TikvHost"/> starts it. An application that runs a node in its own actor system must call <c>TikvSessions.Get(system)</c> on
+/// every node, or list this extension in akka.extensions. Needs a cluster and its meta group.
 /// </summary>
 public sealed class TikvSessions : IExtension
 {

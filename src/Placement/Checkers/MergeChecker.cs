@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Finds out whether a small region can merge into a neighbour. The region serves no requests for a moment then, so it must be worth it: the merged region
-/// must not be split again soon.
+/// Finds out whether a small region can merge into a neighbour. The region serves no requests for a moment then, so it must be worth it:
+/// the merged region must not be split again soon.
 /// </summary>
 /// <param name="splitBytes">The size at which stores split a region.</param>
 /// <param name="splitRows">The number of rows at which they do.</param>
@@ -49,13 +49,15 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     {
         if (WhyNot(info, view) is { Length: > 0 } why)
             return Proposal.Nothing(why);
-        var (left, right) = (view.Regions.FindPrevious(info.Region.StartKey), info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey));
+        var (left, right) = (view.Regions.FindPrevious(info.Region.StartKey),
+            info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey));
         var (notLeft, notRight) = (WhyNotInto(info, left, info.Region.StartKey, view), WhyNotInto(info, right, info.Region.EndKey, view));
         var target = notLeft.Length > 0 ? right : notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!) ? left : right;
         if (notLeft.Length > 0 && notRight.Length > 0)
             return Proposal.Nothing($"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}");
         var goal = new RegionGoal(
-            info.Region.Id, Name, $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB", OperatorLimit.Merge)
+            info.Region.Id, Name, $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB",
+            OperatorLimit.Merge)
         {
             MergeInto = target.Region.Id,
             OriginalStores = [.. info.Region.Peers.Select(p => p.StoreId)],
@@ -69,7 +71,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     private string WhyNot(RegionInfo info, ClusterView view)
     {
         var config = view.Config;
-        if (info.IsSizeKnown && (SizeOf(info) > (ulong)config.MaxMergeRegionSize || info.Statistics.ApproximateKeys > (ulong)config.MaxMergeRegionKeys))
+        if (info.IsSizeKnown
+            && (SizeOf(info) > (ulong)config.MaxMergeRegionSize || info.Statistics.ApproximateKeys > (ulong)config.MaxMergeRegionKeys))
             return "the region is not small: it has more than max-merge-region-size or max-merge-region-keys";
         if (config.MergeScheduleLimit == 0)
             return "PD merges no regions, because merge-schedule-limit is 0";
@@ -93,7 +96,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         target is null ? "there is no region"
         : view.IsBorder(border)
             ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
-        : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
+        : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
+            || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
             ? $"with region {target.Region.Id} it would soon be split again"
         : WhyNotReady(target, view) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
         : view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full ? full

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Finds out whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being removed, or not allowed by the
-/// region's placement rule, there is a voter or learner too many, or the replicas could be farther apart.
+/// Finds out whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being removed, or not
+/// allowed by the region's placement rule, there is a voter or learner too many, or the replicas could be farther apart.
 /// </summary>
 internal sealed class ReplicaChecker(ClusterView view)
 {
@@ -56,7 +56,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// <summary>Recognizes most regions that need no repair. This is cheap, because it runs for each heartbeat.</summary>
     private bool IsHealthy(Region region, RegionRules rules)
     {
-        if (!rules.AreDefault || (view.Config.MaxReplicas != 0 && view.Config.MaxReplicas != region.Peers.Count) || view.Config.LocationLabels.Count > 0)
+        if (!rules.AreDefault || (view.Config.MaxReplicas != 0 && view.Config.MaxReplicas != region.Peers.Count)
+            || view.Config.LocationLabels.Count > 0)
             return false;
         foreach (var peer in region.Peers)
         {
@@ -111,7 +112,8 @@ internal sealed class ReplicaChecker(ClusterView view)
             ? full
             : $"every store that is up {Allowed(rule)}already has a peer of the region: start another store";
 
-    private static string Allowed(PlacementRule? rule) => rule is { Constraints.Count: > 0 } ? $"and that placement rule {rule.Id} allows " : "";
+    private static string Allowed(PlacementRule? rule) =>
+        rule is { Constraints.Count: > 0 } ? $"and that placement rule {rule.Id} allows " : "";
 
     private string WhyLeave(ulong storeId, PlacementRule? rule) =>
         view.Stores.IsRemoved(storeId) ? $"store {storeId} is being removed"
@@ -119,14 +121,15 @@ internal sealed class ReplicaChecker(ClusterView view)
         : $"it has a replica on store {storeId}, but {view.WhyForbidden(storeId, rule)}";
 
     /// <summary>
-    /// Returns the goal with one more learner. If only stores with a voter may have the learner, one voter moves to another store and leaves a learner
-    /// behind.
+    /// Returns the goal with one more learner. If only stores with a voter may have the learner, one voter moves to another store and
+    /// leaves a learner behind.
     /// </summary>
     private RegionGoal AddLearner(RegionInfo info, RegionRules rules, List<ulong> staying, List<ulong> learners)
     {
         var rule = rules.Learners!;
         var goal = Goal(
-            info.Region, AddReplica, $"it has {learners.Count} of {ClusterView.WantedLearners(rules)} learners by placement rule {rule.Id}", staying);
+            info.Region, AddReplica, $"it has {learners.Count} of {ClusterView.WantedLearners(rules)} learners by placement rule {rule.Id}",
+            staying);
         if (BestStore(info, learners, rule) is { } best)
             return goal with { Learners = [.. learners, best] };
         foreach (var id in staying.Where(id => view.Stores.Satisfies(id, rule)))
@@ -140,7 +143,10 @@ internal sealed class ReplicaChecker(ClusterView view)
         return goal with { WaitReason = WhyNoStore(info.Region, rule) };
     }
 
-    /// <summary>Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space left, is a last resort.</summary>
+    /// <summary>
+    /// Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space left,
+    /// is a last resort.
+    /// </summary>
     private (double, bool, bool, bool, double, ulong) BySuitability(RegionInfo info, List<ulong> others, ulong storeId)
     {
         var isPlanned = view.Operators.Find(info.Region.Id)?.Goal.Stores.Contains(storeId) == true;
@@ -154,21 +160,24 @@ internal sealed class ReplicaChecker(ClusterView view)
     private ulong? BestStore(RegionInfo info, List<ulong> others, PlacementRule? rule)
     {
         var candidates = view.UpStores
-            .Where(id => info.Region.Peers.All(p => p.StoreId != id) && !others.Contains(id) && !view.IsFull(id) && !view.SharesIsolation(id, others)
-                && view.Stores.Satisfies(id, rule))
+            .Where(id =>
+                info.Region.Peers.All(p => p.StoreId != id) && !others.Contains(id) && !view.IsFull(id) && !view.SharesIsolation(id, others)
+                    && view.Stores.Satisfies(id, rule))
             .ToList();
         return candidates.Count == 0 ? null : candidates.MinBy(id => BySuitability(info, others, id));
     }
 
     /// <summary>
-    /// Returns the goal without one voter. A voter that doesn't respond or has not caught up goes first. If all are healthy, it is the one closest to the
-    /// others, and among equals the one on the fullest store.
+    /// Returns the goal without one voter. A voter that doesn't respond or has not caught up goes first. If all are healthy, it is the one
+    /// closest to the others, and among equals the one on the fullest store.
     /// </summary>
     private RegionGoal RemoveVoter(RegionInfo info, List<ulong> staying, int needed)
     {
         var dropped = staying.Where(id => id != info.Leader?.StoreId)
-            .MinBy(id => (view.IsUp(id) && !IsPending(info, id), view.Distance(id, staying.Where(s => s != id)), -view.RegionScore(id), id));
-        return Goal(info.Region, RemoveExtra, $"it has {staying.Count} voters instead of {needed}", [.. staying.Where(id => id != dropped)]);
+            .MinBy(
+                id => (view.IsUp(id) && !IsPending(info, id), view.Distance(id, staying.Where(s => s != id)), -view.RegionScore(id), id));
+        return Goal(
+            info.Region, RemoveExtra, $"it has {staying.Count} voters instead of {needed}", [.. staying.Where(id => id != dropped)]);
     }
 
     private static bool IsPending(RegionInfo info, ulong storeId) => info.Pending.Any(p => p.StoreId == storeId);
@@ -185,7 +194,8 @@ internal sealed class ReplicaChecker(ClusterView view)
                 && view.WhyTakesNoPeers(better).Length == 0)
             {
                 // This goal must not be determined anew for each step: once the better store has a learner, BestStore no longer returns it.
-                var goal = Goal(info.Region, ImproveLocation, $"store {better} is farther from its other stores than store {id}", [.. others, better]);
+                var goal = Goal(
+                    info.Region, ImproveLocation, $"store {better} is farther from its other stores than store {id}", [.. others, better]);
                 return goal with { IsRepair = false, OriginalStores = staying };
             }
         }

@@ -19,7 +19,8 @@ internal sealed class LeaderRules
 }
 
 /// <summary>
-/// The state of the cluster, as a checker or scheduler needs it for one decision. The scores include the changes that running operators will make.
+/// The state of the cluster, as a checker or scheduler needs it for one decision. The scores include the changes that running operators
+/// will make.
 /// </summary>
 /// <param name="wellPlaced">See <see cref="WellPlaced"/>.</param>
 /// <param name="expected">The changes by the running operators; null to find them out when they are needed.</param>
@@ -50,8 +51,8 @@ internal sealed class ClusterView(
     public LeaderRules Rules => rules;
 
     /// <summary>
-    /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores, and each of them is checked at each
-    /// heartbeat.
+    /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores, and each of them is
+    /// checked at each heartbeat.
     /// </summary>
     public HashSet<string> WellPlaced => wellPlaced;
 
@@ -73,7 +74,8 @@ internal sealed class ClusterView(
 
     /// <summary>Like <see cref="RegionScore"/>, but with the number of peers instead of their size.</summary>
     /// <param name="change">Peers to add to the number.</param>
-    public double PeerScore(ulong storeId, double change) => Score(regions.PeersOn(storeId) + Expected(storeId).Peers + change, ShareOf(storeId));
+    public double PeerScore(ulong storeId, double change) =>
+        Score(regions.PeersOn(storeId) + Expected(storeId).Peers + change, ShareOf(storeId));
 
     /// <summary>The mean size in bytes of the peers on the stores that are up.</summary>
     public double MeanPeerSize =>
@@ -125,7 +127,9 @@ internal sealed class ClusterView(
 
     public bool IsFull(ulong storeId) => FreeRatio(storeId) < FullRatio;
 
-    /// <summary>Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if none does.</summary>
+    /// <summary>
+    /// Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if none does.
+    /// </summary>
     public string WhyNoSpace(Region region, IEnumerable<ulong> storeIds) =>
         storeIds.FirstOrDefault(id => IsFull(id) && region.Peers.All(p => p.StoreId != id)) is not 0 and var full
             ? $"the disk of store {full} is full, so it takes no new replicas: free some space there, or use another store"
@@ -155,9 +159,11 @@ internal sealed class ClusterView(
     public string WhyNotMovable(RegionInfo info) =>
         info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now) ? "its leader has not reported"
         : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
-        : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge ? $"region {merge.Goal.RegionId} merges into it"
+        : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge
+            ? $"region {merge.Goal.RegionId} merges into it"
         : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
-        : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others && others != WantedLearners(info).Count ? "its peers are changing"
+        : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others && others != WantedLearners(info).Count
+            ? "its peers are changing"
         : info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left ? $"it has to leave store {left.StoreId}"
         : "";
 
@@ -173,7 +179,8 @@ internal sealed class ClusterView(
     public static int WantedLearners(RegionRules region) => (int)(region.Learners is { } rule ? rule.HasCount ? rule.Count : 1 : 0);
 
     /// <summary>
-    /// Returns the stores whose learners the region should have by its rules. Other learners are about to become voters, or are left over from a move.
+    /// Returns the stores whose learners the region should have by its rules. Other learners are about to become voters, or are left over
+    /// from a move.
     /// </summary>
     public List<ulong> WantedLearners(RegionInfo info)
     {
@@ -186,7 +193,8 @@ internal sealed class ClusterView(
             .. info.Region.Peers
                 .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustEvacuate(p.StoreId, now)
                     && stores.Satisfies(p.StoreId, rules.Learners))
-                .OrderBy(p => IsLeaving(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId).Take(WantedLearners(rules)),
+                .OrderBy(p => IsLeaving(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId)
+                .Take(WantedLearners(rules)),
         ];
 
         // A voter that moves to another store becomes a learner before it is removed.
@@ -228,7 +236,8 @@ internal sealed class ClusterView(
     private string LabelOf(ulong storeId) => stores.LabelOf(storeId, config.LocationLabels[0]);
 
     /// <summary>
-    /// Returns whether one of the other stores is in the same location. The setting isolation-level says what a location is, for example a zone.
+    /// Returns whether one of the other stores is in the same location. The setting isolation-level says what a location is,
+    /// for example a zone.
     /// </summary>
     public bool SharesIsolation(ulong storeId, IEnumerable<ulong> others)
     {

@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Operators;
 
-/// <summary>The leaders, peers and bytes that stores will get or lose by the running operators, as far as these haven't moved them yet.</summary>
+/// <summary>
+/// The leaders, peers and bytes that stores will get or lose by the running operators, as far as these haven't moved them yet.
+/// </summary>
 internal sealed class ExpectedChanges
 {
     private readonly Dictionary<ulong, (double Leaders, double Peers, double Size)> _stores = [];

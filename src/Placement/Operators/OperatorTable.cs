@@ -20,7 +20,9 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     /// <summary>When the region's leader last reported.</summary>
     public TimeSpan SeenAt { get; set; } = began;
 
-    /// <summary>The store that got the last new peer. The peer counts towards the store's limit once, even if the step is repeated.</summary>
+    /// <summary>
+    /// The store that got the last new peer. The peer counts towards the store's limit once, even if the step is repeated.
+    /// </summary>
     public ulong CountedStore { get; set; }
 
     /// <summary>The version of the region's epoch when it was first told to merge; 0 before that.</summary>
@@ -35,7 +37,8 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
 
     /// <summary>Returns whether the operator has taken too long. Repairs may take any time while the region's leader reports.</summary>
     public bool HasTimedOut(TimeSpan now) =>
-        now - SeenAt > _silenceLimit || (!Goal.IsRepair && now - Began > (Goal.Stores.Count == 0 && Goal.MergeInto == 0 ? _leaderTime : _peerTime));
+        now - SeenAt > _silenceLimit
+        || (!Goal.IsRepair && now - Began > (Goal.Stores.Count == 0 && Goal.MergeInto == 0 ? _leaderTime : _peerTime));
 
     /// <summary>Whether the operator counts towards the limit of its kind.</summary>
     public bool IsCounted { get; set; } = true;
@@ -135,7 +138,8 @@ internal sealed class OperatorTable
     }
 
     /// <summary>
-    /// Ends the operators that take too long, and those of regions that no longer exist. A repair goes on, but no longer keeps other regions waiting.
+    /// Ends the operators that take too long, and those of regions that no longer exist. A repair goes on, but no longer keeps other
+    /// regions waiting.
     /// </summary>
     public void Expire(RegionTable regions, TimeSpan now)
     {
@@ -144,7 +148,8 @@ internal sealed class OperatorTable
             if (regions.Find(id) is null)
                 End(id, running.Goal.MergeInto != 0 ? OperatorStatus.Success : OperatorStatus.Cancel, "the region no longer exists", now);
             else if (running.HasTimedOut(now))
-                End(id, OperatorStatus.Timeout, running.Detail.Length > 0 ? running.Detail : "the region's leader has not carried out the step", now);
+                End(id, OperatorStatus.Timeout,
+                    running.Detail.Length > 0 ? running.Detail : "the region's leader has not carried out the step", now);
             else if (running.IsStuck(now))
                 Uncount(running);
         }

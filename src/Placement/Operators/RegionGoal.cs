@@ -13,8 +13,8 @@ internal enum OperatorLimit
 }
 
 /// <summary>
-/// The state that an operator wants for a region. <see cref="RegionPlanner"/> derives the steps from the region's configuration, so neither a lost step
-/// nor a new PD leaves anything half done.
+/// The state that an operator wants for a region. <see cref="RegionPlanner"/> derives the steps from the region's configuration, so neither
+/// a lost step nor a new PD leaves anything half done.
 /// </summary>
 /// <param name="Kind">The name of the scheduler or checker that has this goal, or admin.</param>
 internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
@@ -30,13 +30,17 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     /// <summary>The store that is to lead the region. 0 if any store may lead it.</summary>
     public ulong Leader { get; init; }
 
-    /// <summary>The adjacent region into which the region is to merge; its stores then replace those of this goal. 0 if the region is not to merge.</summary>
+    /// <summary>
+    /// The adjacent region into which the region is to merge; its stores then replace those of this goal. 0 if the region is not to merge.
+    /// </summary>
     public ulong MergeInto { get; init; }
 
     /// <summary>Stores that had a voter when the goal was set. A learner that remains there is removed.</summary>
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
-    /// <summary>Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined anew for each step.</summary>
+    /// <summary>
+    /// Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined anew for each step.
+    /// </summary>
     public bool IsRepair { get; init; }
 
     /// <summary>Whether the goal replaces an operator that the region already has.</summary>

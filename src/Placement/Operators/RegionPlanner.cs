@@ -22,11 +22,11 @@ internal readonly record struct RegionStep(
 }
 
 /// <summary>
-/// Plans how a region reaches its goal, one step at a time. A leader on a store that has to be left hands over first. Then a store that shall have a
-/// voter gets a learner. Once the learner has caught up, one joint change makes it a voter and turns a leaving voter into a learner, which is removed
-/// next, unless the goal wants a learner there. So the region never has fewer voters than before. Then missing learners are added, and finally the
-/// leadership moves to the store that shall lead. Each step depends only on the goal, the region's configuration and the stores, so a lost step is
-/// simply decided again.
+/// Plans how a region reaches its goal, one step at a time. A leader on a store that has to be left hands over first. Then a store that
+/// shall have a voter gets a learner. Once the learner has caught up, one joint change makes it a voter and turns a leaving voter into a
+/// learner, which is removed next, unless the goal wants a learner there. So the region never has fewer voters than before. Then missing
+/// learners are added, and finally the leadership moves to the store that shall lead. Each step depends only on the goal, the region's
+/// configuration and the stores, so a lost step is simply decided again.
 /// </summary>
 /// <param name="leads">Returns whether the store may get new leaders.</param>
 internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas, Func<ulong, bool> leads)
@@ -35,8 +35,8 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
     /// <param name="whyNotAdd">Returns why a store cannot get a new peer now; empty if it can.</param>
     /// <param name="newPeerId">Returns an id for a new peer. Called only if the step adds a peer.</param>
     public RegionStep Next(
-        Region region, Peer leader, IReadOnlyCollection<Peer> pending, RegionGoal goal, Func<ulong, string> whyNotAdd, Func<ulong> newPeerId,
-        TimeSpan now)
+        Region region, Peer leader, IReadOnlyCollection<Peer> pending, RegionGoal goal,
+        Func<ulong, string> whyNotAdd, Func<ulong> newPeerId, TimeSpan now)
     {
         // The region's leader ends a joint configuration by itself.
         if (region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
@@ -96,9 +96,10 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         return Add(missing[0], whyNotAdd, newPeerId);
     }
 
-    private static RegionStep Add(ulong storeId, Func<ulong, string> whyNotAdd, Func<ulong> newPeerId) => whyNotAdd(storeId) is { Length: > 0 } why
-        ? RegionStep.Wait(why)
-        : RegionStep.Of((ConfChangeType.AddLearnerNode, new Peer { Id = newPeerId(), StoreId = storeId, Role = PeerRole.Learner }));
+    private static RegionStep Add(ulong storeId, Func<ulong, string> whyNotAdd, Func<ulong> newPeerId) =>
+        whyNotAdd(storeId) is { Length: > 0 } why
+            ? RegionStep.Wait(why)
+            : RegionStep.Of((ConfChangeType.AddLearnerNode, new Peer { Id = newPeerId(), StoreId = storeId, Role = PeerRole.Learner }));
 
     private bool IsRemovable(Peer learner, RegionGoal goal, TimeSpan now) =>
         removesExtraReplicas || goal.OriginalStores.Contains(learner.StoreId) || stores.MustEvacuate(learner.StoreId, now);
@@ -109,10 +110,11 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
             : RegionStep.Wait($"the peer on store {storeId} cannot lead yet");
 
     /// <summary>
-    /// Returns the peers that can become leader, the preferred one first. The order depends on the region's id, so that the leaders of one store
-    /// don't all move to the same store.
+    /// Returns the peers that can become leader, the preferred one first. The order depends on the region's id, so that the leaders of one
+    /// store don't all move to the same store.
     /// </summary>
-    private List<Peer> Successors(Region region, IReadOnlyCollection<Peer> pending, IReadOnlyList<ulong> wanted, ulong preferred, TimeSpan now)
+    private List<Peer> Successors(
+        Region region, IReadOnlyCollection<Peer> pending, IReadOnlyList<ulong> wanted, ulong preferred, TimeSpan now)
     {
         var able = region.Peers
             .Where(p => p.Role == PeerRole.Voter && wanted.Contains(p.StoreId) && stores.IsUp(p.StoreId, now) && !IsPending(p, pending))

@@ -42,8 +42,9 @@ internal sealed class PeerReports
         _stores.TryGetValue(storeId, out var store) && now - store.LastArrivedAt < _maxAge ? store.Last : null;
 
     /// <summary>
-    /// Asks a store for a new report, or repeats a question without an answer. A repeated question keeps its number, so that a store that needs long is
-    /// heard. But if only a part of the answer has arrived, the rest is lost, and parts of two answers would not fit together.
+    /// Asks a store for a new report, or repeats a question without an answer. A repeated question keeps its number, so that a store that
+    /// needs long is heard. But if only a part of the answer has arrived, the rest is lost, and parts of two answers would not
+    /// fit together.
     /// </summary>
     /// <returns>The number of the question; 0 if it is too early for one.</returns>
     public ulong Ask(ulong storeId, TimeSpan now)

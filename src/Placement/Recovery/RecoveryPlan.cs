@@ -7,8 +7,8 @@ using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
 namespace TiKvActors.Placement.Recovery;
 
 /// <summary>
-/// What is left of the regions after stores were lost. This is found from the peers of the remaining stores, because PD's own table may be older than the
-/// last split, or newer than all remaining replicas.
+/// What is left of the regions after stores were lost. This is found from the peers of the remaining stores, because PD's own table may be
+/// older than the last split, or newer than all remaining replicas.
 /// </summary>
 /// <param name="Regions">The regions that lost the majority of their voters, in the newest configuration of a remaining voter.</param>
 /// <param name="Others">The regions that have a majority.</param>
@@ -58,7 +58,8 @@ internal sealed record RecoveryPlan(
     private static bool IsReplaced(Region region, HashSet<ulong> neighbours, RegionTable table)
     {
         var successors = table.Scan(region.StartKey, region.EndKey, limit: 0).ConvertAll(r => r.Region);
-        return successors.Count > 0 && successors.TrueForAll(s => s.RegionEpoch.Version > region.RegionEpoch.Version && !neighbours.Contains(s.Id))
+        return successors.Count > 0
+            && successors.TrueForAll(s => s.RegionEpoch.Version > region.RegionEpoch.Version && !neighbours.Contains(s.Id))
             && KeyRanges.Compare(successors[0].StartKey, region.StartKey) <= 0
             && successors.Zip(successors.Skip(1)).All(pair => pair.First.EndKey.Equals(pair.Second.StartKey))
             && (successors[^1].EndKey.IsEmpty || (!region.EndKey.IsEmpty && KeyRanges.Compare(successors[^1].EndKey, region.EndKey) >= 0));
@@ -90,12 +91,14 @@ internal enum LeftoverKind
     /// <summary>The peer is a member of its region, but has yet to apply a split or a merge.</summary>
     Late,
 
-    /// <summary>Newer regions have all keys of the peer, or its region has removed it. The stores that would have told it are lost.</summary>
+    /// <summary>
+    /// Newer regions have all keys of the peer, or its region has removed it. The stores that would have told it are lost.
+    /// </summary>
     Obsolete,
 
     /// <summary>
-    /// No voter of the region is left, or only one that missed newer regions of some of its keys. The peer stays as long as no empty region needs its place,
-    /// because the reports may be from different times.
+    /// No voter of the region is left, or only one that missed newer regions of some of its keys. The peer stays as long as no empty region
+    /// needs its place, because the reports may be from different times.
     /// </summary>
     Abandoned,
 }

@@ -11,11 +11,11 @@ internal readonly record struct SafePointDecision(
     ulong Txn, ulong Gc, SafePointsChanged? Event = null, GcBarrier? Blocker = null, string? Refusal = null);
 
 /// <summary>
-/// The safe points and barriers that keep old versions readable. No transaction may read below <see cref="Txn"/>. Versions that no read at or above
-/// <see cref="Gc"/> needs may be removed. Both safe points only grow. A barrier blocks <see cref="Txn"/> until the barrier is removed or expires, and
-/// can't be set below it. The older API calls these service safe points: the one of <see cref="GcWorker"/> is <see cref="Txn"/>, every other one is a
-/// barrier. Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the wall clock, in milliseconds since 1970 UTC. Does no
-/// I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier.
+/// The safe points and barriers that keep old versions readable. No transaction may read below <see cref="Txn"/>. Versions that no read at
+/// or above <see cref="Gc"/> needs may be removed. Both safe points only grow. A barrier blocks <see cref="Txn"/> until the barrier is
+/// removed or expires, and can't be set below it. The older API calls these service safe points: the one of <see cref="GcWorker"/> is
+/// <see cref="Txn"/>, every other one is a barrier. Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the
+/// wall clock, in milliseconds since 1970 UTC. Does no I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier.
 /// </summary>
 internal sealed class SafePointTable
 {
@@ -64,7 +64,9 @@ internal sealed class SafePointTable
         return new(Txn, target, target > Gc ? Changed(Txn, target) : null);
     }
 
-    /// <summary>Advances both safe points at once, for clients that know only one. A target below the current safe point changes nothing.</summary>
+    /// <summary>
+    /// Advances both safe points at once, for clients that know only one. A target below the current safe point changes nothing.
+    /// </summary>
     public SafePointDecision AdvanceBoth(ulong target, long wall)
     {
         var advance = AdvanceTxn(Math.Max(target, Txn), wall);
@@ -75,8 +77,8 @@ internal sealed class SafePointTable
     }
 
     /// <summary>
-    /// Sets a barrier, replaces one with the same id, and removes expired barriers. Always persists an event, even if nothing changes: a superseded
-    /// PD can't persist it, and so can't promise a barrier that the new PD doesn't know.
+    /// Sets a barrier, replaces one with the same id, and removes expired barriers. Always persists an event, even if nothing changes: a
+    /// superseded PD can't persist it, and so can't promise a barrier that the new PD doesn't know.
     /// </summary>
     public SafePointDecision SetBarrier(string id, ulong ts, long ttlSeconds, long wall)
     {

@@ -4,8 +4,9 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Gives each store the same number of leaders, in proportion to its weight. A leader moves only if its old store still has at least as many as the new
-/// one afterwards, and if the difference exceeds a tolerance. Otherwise leaders would move between old stores while new ones get their peers.
+/// Gives each store the same number of leaders, in proportion to its weight. A leader moves only if its old store still has at least as
+/// many as the new one afterwards, and if the difference exceeds a tolerance. Otherwise leaders would move between old stores while new
+/// ones get their peers.
 /// </summary>
 internal sealed class BalanceLeader : IScheduler
 {
@@ -47,7 +48,8 @@ internal sealed class BalanceLeader : IScheduler
 
     /// <summary>Returns the goal that a leader of the store moves to another one; null if there is none.</summary>
     private RegionGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) => view.Pick(view.Regions.On(source).Leaders, random)
-        .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null).FirstOrDefault(g => g is not null);
+        .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null)
+        .FirstOrDefault(g => g is not null);
 
     /// <summary>Returns the goal that a leader moves to the store from another one; null if there is none.</summary>
     private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) => view.Pick(view.Regions.On(target).Peers, random)
@@ -57,7 +59,8 @@ internal sealed class BalanceLeader : IScheduler
     /// <summary>Returns whether a leader should move. All leave a store whose weight is 0.</summary>
     public static bool IsWorthIt(ClusterView view, ulong source, ulong target) =>
         view.LeaderScore(source) >= ClusterView.HighestScore
-        || (view.LeaderScore(source, -1) >= view.LeaderScore(target, 1) && view.LeaderScore(source) > view.LeaderScore(target) + Tolerance * view.MeanLeaderScore);
+        || (view.LeaderScore(source, -1) >= view.LeaderScore(target, 1)
+            && view.LeaderScore(source) > view.LeaderScore(target) + Tolerance * view.MeanLeaderScore);
 
     private RegionGoal? Propose(ClusterView view, RegionInfo info, ulong source, ulong target) =>
         view.Rules.Granted.Contains(source) || view.Rules.Granted.Contains(target) || !IsWorthIt(view, source, target)

@@ -4,8 +4,9 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Gives each store the same amount of data, in proportion to its weight and capacity. A peer moves only if its old store still has at least as much
-/// data as the new one afterwards, and if the difference exceeds a tolerance: otherwise growing regions would move back and forth.
+/// Gives each store the same amount of data, in proportion to its weight and capacity. A peer moves only if its old store still has at
+/// least as much data as the new one afterwards, and if the difference exceeds a tolerance: otherwise growing regions would move back
+/// and forth.
 /// </summary>
 internal sealed class BalanceRegion : IScheduler
 {
@@ -78,8 +79,8 @@ internal sealed class BalanceRegion : IScheduler
             && (!IsSmall(view, info) || view.PeerScore(source, -1) >= view.PeerScore(target, 1)));
 
     /// <summary>
-    /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to balance one large region, and move
-    /// them back when they have grown, as during an import.
+    /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to balance one large region,
+    /// and move them back when they have grown, as during an import.
     /// </summary>
     private static bool IsSmall(ClusterView view, RegionInfo info) => info.BalancedSize < view.MeanPeerSize / 2;
 

@@ -4,8 +4,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Moves busy regions away from the store with the highest load. Reads cost the store that leads, so the leader moves; writes cost every store with a
-/// peer, so a peer moves.
+/// Moves busy regions away from the store with the highest load. Reads cost the store that leads, so the leader moves; writes cost every
+/// store with a peer, so a peer moves.
 /// </summary>
 internal sealed class HotRegions(bool areReads) : IScheduler
 {
@@ -22,7 +22,8 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     public Proposal Next(ClusterView view, Random random)
     {
         // The leaders of a store with grant-leader would come back at once.
-        var stores = view.UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id)).OrderByDescending(id => LoadOf(view, id)).ToList();
+        var stores = view.UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id))
+            .OrderByDescending(id => LoadOf(view, id)).ToList();
         if (stores.Count < 2)
             return Proposal.Nothing("fewer than two stores are up");
         // The effect of a move shows only in later heartbeats.
@@ -44,12 +45,13 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             return new Proposal(goal, reason);
         }
 
-        return Proposal.Nothing($"store {source} has the highest load, but none of its busy regions can move to a store where the load would be lower");
+        return Proposal.Nothing(
+            $"store {source} has the highest load, but none of its busy regions can move to a store where the load would be lower");
     }
 
     /// <summary>
-    /// Returns why other schedulers should leave a busy region on its store; empty if they can move it. If the new store became busier than the old one,
-    /// the region would soon return.
+    /// Returns why other schedulers should leave a busy region on its store; empty if they can move it. If the new store became busier than
+    /// the old one, the region would soon return.
     /// </summary>
     /// <param name="areReads">Whether the leader would move, which serves the reads. Otherwise a peer would.</param>
     public static string WhyTooBusy(ClusterView view, RegionInfo info, ulong source, ulong target, bool areReads)

@@ -3,7 +3,9 @@ using TiKvActors.Placement.Tables;
 
 namespace TiKvActors.Placement.Schedulers;
 
-/// <summary>Balances the cluster in one respect, one region at a time. The decision depends only on the view and on random numbers.</summary>
+/// <summary>
+/// Balances the cluster in one respect, one region at a time. The decision depends only on the view and on random numbers.
+/// </summary>
 internal interface IScheduler
 {
     OperatorLimit Limit { get; }

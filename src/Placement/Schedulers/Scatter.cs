@@ -4,8 +4,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Spreads regions that were created together, as after the split of a new table, evenly over all stores. Other regions don't count. It remembers what
-/// it has placed until no request came for a while.
+/// Spreads regions that were created together, as after the split of a new table, evenly over all stores. Other regions don't count. It
+/// remembers what it has placed until no request came for a while.
 /// </summary>
 internal sealed class Scatterer
 {
@@ -92,6 +92,7 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
 
         return Proposal.Nothing(regions.Count < MaxRegions
             ? $"the {regions.Count} regions of the range are scattered"
-            : $"the first {MaxRegions} regions of the range are scattered, and no others are looked at: add the rest as a range of its own");
+            : $"the first {MaxRegions} regions of the range are scattered, and no others are looked at: "
+                + "add the rest as a range of its own");
     }
 }

@@ -26,12 +26,15 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
     public void RecordRun(string finding, bool foundSomething, TimeSpan now)
     {
         Finding = finding;
-        _pause = foundSomething ? TimeSpan.Zero : TimeSpan.FromTicks(Math.Clamp(_pause.Ticks * 2, _shortestPause.Ticks, _longestPause.Ticks));
+        _pause =
+            foundSomething ? TimeSpan.Zero : TimeSpan.FromTicks(Math.Clamp(_pause.Ticks * 2, _shortestPause.Ticks, _longestPause.Ticks));
         DueAt = now + _pause;
     }
 }
 
-/// <summary>The schedulers that run. Those of the configuration file, unless they were removed, and those that were added. Changes are durable.</summary>
+/// <summary>
+/// The schedulers that run. Those of the configuration file, unless they were removed, and those that were added. Changes are durable.
+/// </summary>
 internal sealed class SchedulerTable
 {
     public const string EvictSlowStore = "evict-slow-store";
@@ -39,7 +42,8 @@ internal sealed class SchedulerTable
     /// <summary>The names of all schedulers, in the order in which they run.</summary>
     public static IReadOnlyList<string> Names { get; } =
     [
-        EvictLeader.Name, EvictSlowStore, GrantLeader.Name, HotRegions.Reads, HotRegions.Writes, BalanceLeader.Name, BalanceRegion.Name, ScatterRange.Name,
+        EvictLeader.Name, EvictSlowStore, GrantLeader.Name, HotRegions.Reads, HotRegions.Writes, BalanceLeader.Name,
+        BalanceRegion.Name, ScatterRange.Name,
         // A merge needs two regions without an operator, and the shuffles would leave it none.
         RandomMerge.Name, ShuffleLeader.Name, ShuffleRegion.Name,
     ];
@@ -109,7 +113,8 @@ internal sealed class SchedulerTable
         : scheduler.Name is EvictLeader.Name or GrantLeader.Name != (scheduler.StoreId != 0)
             ? $"{scheduler.Name} {(scheduler.StoreId == 0 ? "needs a" : "takes no")} store"
         : scheduler.StoreId != 0 && !isStore(scheduler.StoreId) ? $"there is no store {scheduler.StoreId}"
-        : scheduler.Name != ScatterRange.Name && !(scheduler.StartKey.IsEmpty && scheduler.EndKey.IsEmpty) ? $"{scheduler.Name} takes no key range"
+        : scheduler.Name != ScatterRange.Name && !(scheduler.StartKey.IsEmpty && scheduler.EndKey.IsEmpty)
+            ? $"{scheduler.Name} takes no key range"
         : !scheduler.EndKey.IsEmpty && KeyRanges.Compare(scheduler.StartKey, scheduler.EndKey) >= 0 ? "the key range ends before it begins"
         : null;
 

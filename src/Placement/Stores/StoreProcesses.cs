@@ -28,7 +28,9 @@ internal sealed class StoreProcesses(TimeSpan timeout)
     private readonly Dictionary<string, ulong> _lastStoreAt = [];
 
     /// <param name="registered">The store as PD has registered it; null if PD doesn't know it.</param>
-    /// <param name="incarnation">A different number for each process; 0 if the store runs an earlier version, which is accepted without a check.</param>
+    /// <param name="incarnation">
+    /// A different number for each process; 0 if the store runs an earlier version, which is accepted without a check.
+    /// </param>
     /// <param name="lastSeenAt">The last sign of life from the registered process; null if there was none since PD started.</param>
     /// <param name="isSilent">Whether the registered process has been silent for so long that it counts as gone.</param>
     public StoreClaim Claim(

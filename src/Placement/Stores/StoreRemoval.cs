@@ -57,7 +57,8 @@ internal sealed class StoreRemoval(
         {
             call.Fail(
                 ErrorType.InvalidValue,
-                $"store {store.Id} cannot come back: it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}");
+                $"store {store.Id} cannot come back: "
+                    + $"it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}");
             return;
         }
 

@@ -56,7 +56,8 @@ internal sealed class KeyspaceTable
     public bool IsBound(ByteString key) => _bounds.Contains(key);
 
     /// <returns>
-    /// The first <paramref name="max"/> keyspace bounds inside the region, ascending. Empty if the region's keys belong to one keyspace, or to none.
+    /// The first <paramref name="max"/> keyspace bounds inside the region, ascending. Empty if the region's keys belong to one keyspace, or
+    /// to none.
     /// </returns>
     public IEnumerable<ByteString> BoundsIn(Region region, int max)
     {
@@ -69,7 +70,9 @@ internal sealed class KeyspaceTable
             : bounds.Skip(next).TakeWhile(bound => KeyRanges.Contains(region, bound)).Take(max);
     }
 
-    /// <returns>Null if the name is valid for a new keyspace; otherwise the error message. Doesn't check whether the name is taken.</returns>
+    /// <returns>
+    /// Null if the name is valid for a new keyspace; otherwise the error message. Doesn't check whether the name is taken.
+    /// </returns>
     public static string? WhyInvalidName(string name)
     {
         if (name.Length is 0 or > MaxNameLength)

@@ -14,12 +14,14 @@ internal readonly record struct RegionRules(PlacementRule? Voters, PlacementRule
 }
 
 /// <summary>
-/// The rules that say how many replicas the regions of a key range have, and on which stores. For each role, the rule with the narrowest range counts. So
-/// the ranges of one role are nested or have no common keys.
+/// The rules that say how many replicas the regions of a key range have, and on which stores. For each role, the rule with the narrowest
+/// range counts. So the ranges of one role are nested or have no common keys.
 /// </summary>
 internal sealed class PlacementRules
 {
-    /// <summary>Sorted so that the narrowest of the ranges that contain a region comes first: it begins last or, with the same start, ends first.</summary>
+    /// <summary>
+    /// Sorted so that the narrowest of the ranges that contain a region comes first: it begins last or, with the same start, ends first.
+    /// </summary>
     private readonly List<PlacementRule> _rules = [];
 
     public IReadOnlyList<PlacementRule> All => _rules;
@@ -55,7 +57,8 @@ internal sealed class PlacementRules
     }
 
     /// <summary>
-    /// Returns the rules of the other role that apply to some of the same regions, if this rule is added. Null stands for the default rule for voters.
+    /// Returns the rules of the other role that apply to some of the same regions, if this rule is added. Null stands for the default rule
+    /// for voters.
     /// </summary>
     public IReadOnlyCollection<PlacementRule?> FindPartners(PlacementRule added)
     {
@@ -82,7 +85,9 @@ internal sealed class PlacementRules
         : _rules.SelectMany(r => new[] { r.StartKey, r.EndKey })
             .Where(key => !key.IsEmpty && !key.Equals(region.StartKey) && KeyRanges.Contains(region, key));
 
-    /// <summary>Returns a rule of the same role with a common part of the range, where neither of the two ranges is the narrower one.</summary>
+    /// <summary>
+    /// Returns a rule of the same role with a common part of the range, where neither of the two ranges is the narrower one.
+    /// </summary>
     public PlacementRule? FindCrossing(PlacementRule added) => _rules.Find(r => r.Id != added.Id && r.Role == added.Role
         && KeyRanges.Overlaps(r.StartKey, r.EndKey, added.StartKey, added.EndKey)
         && Contains(r, added.StartKey, added.EndKey) == Contains(added, r.StartKey, r.EndKey));

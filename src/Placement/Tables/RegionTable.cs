@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// A region as its leader last reported it. <see cref="Leader"/> is null until a leader has reported. Only <see cref="RegionTable"/> changes the
-/// properties of the regions in it.
+/// A region as its leader last reported it. <see cref="Leader"/> is null until a leader has reported. Only <see cref="RegionTable"/>
+/// changes the properties of the regions in it.
 /// </summary>
 internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
 {
@@ -25,7 +25,9 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// <summary>The size of the region, and its load in the leader's last heartbeat interval.</summary>
     public RegionStatistics Statistics { get; set; } = _none;
 
-    /// <summary>The version of the region's epoch for which <see cref="Statistics"/> were reported; 0 if none were reported since PD started.</summary>
+    /// <summary>
+    /// The version of the region's epoch for which <see cref="Statistics"/> were reported; 0 if none were reported since PD started.
+    /// </summary>
     public ulong MeasuredVersion { get; set; }
 
     /// <summary>Whether the size is that of the region's present range.</summary>
@@ -37,7 +39,9 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// <summary>The stores of the region's voters, without those that a joint change is demoting. Learners are not balanced.</summary>
     public IEnumerable<ulong> Voters => Region.Peers.Where(RegionTable.Votes).Select(p => p.StoreId);
 
-    /// <summary>The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a cost.</summary>
+    /// <summary>
+    /// The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a cost.
+    /// </summary>
     public ulong BalancedSize => Math.Max(Statistics.ApproximateSize, RegionTable.SmallestSize);
 
     /// <summary>The cost of the reads per second that the leader serves: bytes, and 1 KiB for each request.</summary>
@@ -68,8 +72,8 @@ internal sealed class StoreLoad
 }
 
 /// <summary>
-/// The regions by start key, without overlaps. The regions' Raft groups decide about ranges and peers; this table only follows their heartbeats,
-/// which may arrive late and in any order. So a report counts only if no overlapping region is known with a newer epoch.
+/// The regions by start key, without overlaps. The regions' Raft groups decide about ranges and peers; this table only follows their
+/// heartbeats, which may arrive late and in any order. So a report counts only if no overlapping region is known with a newer epoch.
 /// </summary>
 internal sealed class RegionTable
 {
@@ -151,8 +155,8 @@ internal sealed class RegionTable
     }
 
     /// <summary>
-    /// Compares a reported region with the table. <c>Stale</c>: a newer epoch is known and the report must be ignored. <c>Changed</c>: range or peers
-    /// differ from what is known. <c>Replaced</c>: the ids of regions whose range the reported region has taken over.
+    /// Compares a reported region with the table. <c>Stale</c>: a newer epoch is known and the report must be ignored. <c>Changed</c>:
+    /// range or peers differ from what is known. <c>Replaced</c>: the ids of regions whose range the reported region has taken over.
     /// </summary>
     public (bool Stale, bool Changed, List<ulong> Replaced) CompareReport(Region reported)
     {

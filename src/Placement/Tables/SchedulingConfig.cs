@@ -1,6 +1,8 @@
 namespace TiKvActors.Placement.Tables;
 
-/// <summary>The limits and rules by which PD moves peers and leaders. docs/operating/scheduling.md and docs/operating/replicas.md explain them.</summary>
+/// <summary>
+/// The limits and rules by which PD moves peers and leaders. docs/operating/scheduling.md and docs/operating/replicas.md explain them.
+/// </summary>
 internal sealed record SchedulingConfig
 {
     /// <summary>The number of voters that each region should have. 0: each region keeps the number that it has.</summary>
@@ -21,12 +23,16 @@ internal sealed record SchedulingConfig
     /// <summary>The maximum number of merges that PD has begun by itself. 0: it begins none.</summary>
     public int MergeScheduleLimit { get; init; } = 8;
 
-    /// <summary>A region with at most this size in bytes, and at most <see cref="MaxMergeRegionKeys"/> keys, merges into a neighbour.</summary>
+    /// <summary>
+    /// A region with at most this size in bytes, and at most <see cref="MaxMergeRegionKeys"/> keys, merges into a neighbour.
+    /// </summary>
     public long MaxMergeRegionSize { get; init; } = 20L << 20;
 
     public int MaxMergeRegionKeys { get; init; } = 200_000;
 
-    /// <summary>How long regions stay apart after a split. PD doesn't remember splits when it restarts, so no region merges for this long then.</summary>
+    /// <summary>
+    /// How long regions stay apart after a split. PD doesn't remember splits when it restarts, so no region merges for this long then.
+    /// </summary>
     public TimeSpan SplitMergeInterval { get; init; } = TimeSpan.FromHours(1);
 
     /// <summary>How many new peers a store gets in a minute. Empty regions don't count, and small ones count less.</summary>
@@ -38,7 +44,9 @@ internal sealed record SchedulingConfig
     /// <summary>The labels of stores that tell where they are, the largest unit first, for example zone and host.</summary>
     public IReadOnlyList<string> LocationLabels { get; init; } = [];
 
-    /// <summary>The location label in which the replicas of a region must differ. Empty: they may share a location if there is no other.</summary>
+    /// <summary>
+    /// The location label in which the replicas of a region must differ. Empty: they may share a location if there is no other.
+    /// </summary>
     public string IsolationLevel { get; init; } = "";
 
     /// <summary>The used fraction of a store's disk above which PD moves no peers to the store in order to balance the cluster.</summary>

@@ -79,7 +79,8 @@ internal static class SchedulingSettings
     {
         if (isOfStore && name.Length > LabelPrefix.Length && name.StartsWith(LabelPrefix, StringComparison.Ordinal))
             return;
-        var names = isOfStore ? OfStore.Select(s => s.Name).Append($"{LabelPrefix}KEY").ToList() : [MaxReplicas, .. OfPd.Select(s => s.Name)];
+        var names =
+            isOfStore ? OfStore.Select(s => s.Name).Append($"{LabelPrefix}KEY").ToList() : [MaxReplicas, .. OfPd.Select(s => s.Name)];
         if (!names.Contains(name))
             throw new ArgumentException($"there is no setting {name}: use {string.Join(", ", names)}");
     }
@@ -110,9 +111,10 @@ internal static class SchedulingSettings
         OfPd.FirstOrDefault(s => s.Name == name)?.Change(config, value) ?? config;
 
     /// <inheritdoc cref="Change(SchedulingConfig, string, string)"/>
-    public static StorePolicy Change(StorePolicy policy, string name, string value) => name.StartsWith(LabelPrefix, StringComparison.Ordinal)
-        ? policy with { Labels = new Dictionary<string, string>(policy.Labels) { [name[LabelPrefix.Length..]] = value } }
-        : OfStore.FirstOrDefault(s => s.Name == name)?.Change(policy, value) ?? policy;
+    public static StorePolicy Change(StorePolicy policy, string name, string value) =>
+        name.StartsWith(LabelPrefix, StringComparison.Ordinal)
+            ? policy with { Labels = new Dictionary<string, string>(policy.Labels) { [name[LabelPrefix.Length..]] = value } }
+            : OfStore.FirstOrDefault(s => s.Name == name)?.Change(policy, value) ?? policy;
 
     // ---- Values
 
@@ -121,10 +123,13 @@ internal static class SchedulingSettings
     private static string Text(double value) => value.ToString(CultureInfo.InvariantCulture);
 
     private static int Count(string value) =>
-        int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out var count) ? count : throw Invalid(value, "a number, at least 0");
+        int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out var count)
+            ? count
+            : throw Invalid(value, "a number, at least 0");
 
     private static double Number(string value, Func<double, bool> isValid, string wanted) =>
-        double.TryParse(value, NumberStyles.Float, CultureInfo.InvariantCulture, out var number) && double.IsFinite(number) && isValid(number)
+        double.TryParse(value, NumberStyles.Float, CultureInfo.InvariantCulture, out var number)
+            && double.IsFinite(number) && isValid(number)
             ? number
             : throw Invalid(value, wanted);
 
@@ -154,7 +159,8 @@ internal static class SchedulingSettings
     private static long Size(string value)
     {
         var (unit, size) = _sizes.FirstOrDefault(u => value.EndsWith(u.Unit, StringComparison.Ordinal));
-        return unit is not null && uint.TryParse(value[..^unit.Length].TrimEnd(), NumberStyles.None, CultureInfo.InvariantCulture, out var count)
+        return unit is not null
+            && uint.TryParse(value[..^unit.Length].TrimEnd(), NumberStyles.None, CultureInfo.InvariantCulture, out var count)
             ? size * count
             : throw Invalid(value, "a size such as 20MiB");
     }
@@ -178,7 +184,8 @@ internal static class SchedulingSettings
         foreach (var (unit, length) in _units)
         {
             if (value.EndsWith(unit, StringComparison.Ordinal)
-                && double.TryParse(value[..^unit.Length].TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var count)
+                && double.TryParse(
+                    value[..^unit.Length].TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var count)
                 && count is > 0 and < 1e6)
             {
                 return length * count;

@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Placement.Tables;
 
-/// <summary>Regions in the order of their start keys. They are kept in chunks, so that an insertion moves few of them even if there are millions.</summary>
+/// <summary>
+/// Regions in the order of their start keys. They are kept in chunks, so that an insertion moves few of them even if there are millions.
+/// </summary>
 internal sealed class SortedRegions
 {
     private const int MaxChunk = 1024;
@@ -75,7 +77,9 @@ internal sealed class SortedRegions
     private RegionInfo? At(int chunk, int index) =>
         index < _chunks[chunk].Count ? _chunks[chunk][index] : chunk + 1 < _chunks.Count ? _chunks[chunk + 1][0] : null;
 
-    /// <summary>Returns the position after the last region that starts before the key. The index is 0 only if there is no such region.</summary>
+    /// <summary>
+    /// Returns the position after the last region that starts before the key. The index is 0 only if there is no such region.
+    /// </summary>
     /// <param name="isInclusive">Whether a region that starts at the key counts, too.</param>
     private (int Chunk, int Index) EndOf(ByteString key, bool isInclusive)
     {

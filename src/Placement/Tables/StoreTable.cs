@@ -60,8 +60,8 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public void Put(Store store) => _stores[store.Id] = store;
 
     /// <summary>
-    /// Records when this PD started to serve; later calls change nothing. The silence of a store that has sent no heartbeat since is measured from
-    /// here.
+    /// Records when this PD started to serve; later calls change nothing. The silence of a store that has sent no heartbeat since is
+    /// measured from here.
     /// </summary>
     public void NoteStart(TimeSpan now) => _startedAt ??= now;
 
@@ -158,7 +158,8 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         var labelled = store.Clone();
         labelled.Labels.Clear();
         labelled.Labels.AddRange(store.Labels.Where(l => !labels.ContainsKey(l.Key)));
-        labelled.Labels.AddRange(labels.OrderBy(l => l.Key, StringComparer.Ordinal).Select(l => new StoreLabel { Key = l.Key, Value = l.Value }));
+        labelled.Labels.AddRange(
+            labels.OrderBy(l => l.Key, StringComparer.Ordinal).Select(l => new StoreLabel { Key = l.Key, Value = l.Value }));
         return labelled;
     }
 

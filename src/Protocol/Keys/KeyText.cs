@@ -34,7 +34,9 @@ public static class KeyText
     public static string Brief(ReadOnlySpan<byte> bytes) =>
         bytes.Length <= BriefBytes ? $"\"{Escape(bytes)}\"" : $"\"{Escape(bytes[..BriefBytes])}\"… ({bytes.Length} bytes)";
 
-    /// <exception cref="FormatException">A backslash begins neither <c>\xNN</c> nor <c>\\</c>, or the text has a lone surrogate.</exception>
+    /// <exception cref="FormatException">
+    /// A backslash begins neither <c>\xNN</c> nor <c>\\</c>, or the text has a lone surrogate.
+    /// </exception>
     public static byte[] Parse(ReadOnlySpan<char> text)
     {
         var bytes = new ArrayBufferWriter<byte>(Math.Max(1, text.Length));

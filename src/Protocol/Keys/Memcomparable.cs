@@ -26,7 +26,8 @@ public static class Memcomparable
     {
         var length = EncodedLength(key.Length);
         if (destination.Length < length)
-            throw new ArgumentException($"the encoded key needs {length} bytes, the destination has {destination.Length}", nameof(destination));
+            throw new ArgumentException(
+                $"the encoded key needs {length} bytes, the destination has {destination.Length}", nameof(destination));
 
         var group = destination;
         while (key.Length >= GroupBytes)

@@ -284,7 +284,8 @@ public static class Manifests
     /// <exception cref="ArgumentException">The message is not in the table.</exception>
     public static string Of(object message) => ByType.TryGetValue(message.GetType(), out var manifest) ? manifest
         : throw new ArgumentException(
-            $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: docs/internals/wire.md lists the messages that can",
+            $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: "
+                + "docs/internals/wire.md lists the messages that can",
             nameof(message));
 
     /// <exception cref="ArgumentException">No message has this manifest.</exception>

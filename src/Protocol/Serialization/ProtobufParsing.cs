@@ -72,8 +72,8 @@ internal static class ProtobufLengths
     private const int LargestForQuickLook = 1 << 25;
 
     /// <summary>
-    /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is for the fourth byte of
-    /// its varint, which has the four high bits set. Text never contains such a varint, and random data seldom does.
+    /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is for the fourth byte
+    /// of its varint, which has the four high bits set. Text never contains such a varint, and random data seldom does.
     /// </summary>
     public static bool MayOverflow(ReadOnlySpan<byte> bytes)
     {
@@ -85,7 +85,8 @@ internal static class ProtobufLengths
             if (next < 0)
                 return false;
             from += next;
-            if ((bytes[from - 1] & bytes[from - 2] & bytes[from - 3] & 0x80) != 0 && Low31Bits(bytes.Slice(from - 3, 5)) > int.MaxValue - bytes.Length)
+            if ((bytes[from - 1] & bytes[from - 2] & bytes[from - 3] & 0x80) != 0
+                && Low31Bits(bytes.Slice(from - 3, 5)) > int.MaxValue - bytes.Length)
                 return true;
         }
 

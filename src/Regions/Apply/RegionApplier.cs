@@ -15,8 +15,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>
-/// The replicated state machine of one region: applies entries in the order of their index. Pure and deterministic: the result depends only on the
-/// entries and the region, never on a clock or a random number, so that all replicas compute the same.
+/// The replicated state machine of one region: applies entries in the order of their index. Pure and deterministic: the result depends only
+/// on the entries and the region, never on a clock or a random number, so that all replicas compute the same.
 /// </summary>
 /// <param name="merge">The merge that the region has prepared; null if there is none.</param>
 internal sealed partial class RegionApplier(
@@ -40,8 +40,8 @@ internal sealed partial class RegionApplier(
     public bool IsRemoved { get; private set; }
 
     /// <summary>
-    /// The region's locks as of the applied index. Null until the caller sets it to the locks in the data engine; from then on the applier keeps it
-    /// up to date.
+    /// The region's locks as of the applied index. Null until the caller sets it to the locks in the data engine; from then on the applier
+    /// keeps it up to date.
     /// </summary>
     public LockTable? Locks { get; set; }
 
@@ -76,8 +76,8 @@ internal sealed partial class RegionApplier(
     }
 
     /// <summary>
-    /// Goes back to the state before the last entries were applied, after that has failed and their batch was rolled back. What remains to be done is
-    /// <see cref="WriteApplied"/> for the entries that were applied before.
+    /// Goes back to the state before the last entries were applied, after that has failed and their batch was rolled back. What remains to
+    /// be done is <see cref="WriteApplied"/> for the entries that were applied before.
     /// </summary>
     public void RollBack()
     {
@@ -114,8 +114,8 @@ internal sealed partial class RegionApplier(
             $"region {Region.Id}, entry {entry.Index}: entry type {entry.EntryType} is unknown");
         if (entry.Context.IsEmpty)
         {
-            // Raft writes such an entry when it leaves a joint configuration automatically. This program always leaves explicitly, so that it never
-            // occurs.
+            // Raft writes such an entry when it leaves a joint configuration automatically. This program always leaves explicitly, so that
+            // it never occurs.
             effects.Add(new ApplyEffect.Refused(
                 entry.Index, RegionErrors.Other($"region {Region.Id}, entry {entry.Index}: the configuration change has no command")));
             return;
@@ -132,7 +132,8 @@ internal sealed partial class RegionApplier(
 
     private void ApplyMutations(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        Invariant.Check(Region.Id != MetaRegion.Id, $"region {Region.Id}, entry {index}: the meta group cannot execute commands of other regions");
+        Invariant.Check(
+            Region.Id != MetaRegion.Id, $"region {Region.Id}, entry {index}: the meta group cannot execute commands of other regions");
         // The range may have changed between proposal and application.
         if (command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
         {
@@ -146,7 +147,8 @@ internal sealed partial class RegionApplier(
             return;
         }
 
-        // A flashback may have begun, too. Writes that were proposed before it must not be applied after it has begun, because it would miss them.
+        // A flashback may have begun, too. Writes that were proposed before it must not be applied after it has begun, because it would
+        // miss them.
         if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
         {
             effects.Add(new ApplyEffect.Refused(index, barred));
@@ -285,8 +287,8 @@ internal sealed partial class RegionApplier(
         var created = new List<Region>();
         foreach (var part in regions.Where((_, i) => i != derivedAt))
         {
-            // The store may already have had a peer of the new region, by a snapshot, and removed it. A late snapshot of the parent may then have
-            // brought the new region's rows back, and nothing else would ever delete them.
+            // The store may already have had a peer of the new region, by a snapshot, and removed it. A late snapshot of the parent may
+            // then have brought the new region's rows back, and nothing else would ever delete them.
             var earlier = batch.ReadRegionState(part.Id);
             if (earlier is { State: PeerState.Tombstone })
                 batch.DeleteData(part);

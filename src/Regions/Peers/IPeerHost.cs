@@ -15,8 +15,8 @@ namespace TiKvActors.Regions.Peers;
 
 /// <summary>
 /// Does the work that a peer's shell asks for: an actor with messages to actors, the simulation in virtual time. No method blocks or
-/// calls back into the shell. A result comes later, as the call or as the message to <see cref="PeerShell.Receive"/> that the method's comment names
-/// after "Then".
+/// calls back into the shell. A result comes later, as the call or as the message to <see cref="PeerShell.Receive"/> that the method's
+/// comment names after "Then".
 /// </summary>
 internal interface IPeerHost
 {
@@ -60,13 +60,14 @@ internal interface IPeerHost
     void DeleteEvents(long toSequenceNr);
 
     /// <summary>
-    /// Deletes old snapshots of the journal. There is no answer: recovery ignores them anyway, because it uses the snapshot with the highest number.
+    /// Deletes old snapshots of the journal. There is no answer: recovery ignores them anyway, because it uses the snapshot with the
+    /// highest number.
     /// </summary>
     void DeleteSnapshots(long toSequenceNr);
 
     /// <summary>
-    /// Deletes the whole journal of this peer. Called only when no other write to it is in flight. Then <see cref="PeerShell.JournalPurged"/> or
-    /// <see cref="JobFailed"/>.
+    /// Deletes the whole journal of this peer. Called only when no other write to it is in flight. Then
+    /// <see cref="PeerShell.JournalPurged"/> or <see cref="JobFailed"/>.
     /// </summary>
     void PurgeJournal();
 
@@ -77,7 +78,9 @@ internal interface IPeerHost
 
     void RegisterApplier(RegionApplier applier);
 
-    /// <summary>Takes the region from its applier. Then <see cref="PeerMessage.ApplierReleased"/>, after all other messages of the applier.</summary>
+    /// <summary>
+    /// Takes the region from its applier. Then <see cref="PeerMessage.ApplierReleased"/>, after all other messages of the applier.
+    /// </summary>
     void UnregisterApplier();
 
     /// <summary>Applies committed entries. Then <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/>.</summary>
@@ -97,7 +100,8 @@ internal interface IPeerHost
     void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions);
 
     /// <summary>
-    /// Runs an installation or a destruction. The store runs one such job at a time. Then the result of the work, or <see cref="JobFailed"/>.
+    /// Runs an installation or a destruction. The store runs one such job at a time. Then the result of the work, or
+    /// <see cref="JobFailed"/>.
     /// </summary>
     void RunSlow(string what, Func<object> work);
 
@@ -126,16 +130,16 @@ internal interface IPeerHost
     void SendHeartbeat(RegionHeartbeat heartbeat);
 
     /// <summary>
-    /// Tells the store that the peer hibernates and needs no ticks until <see cref="Woke"/>. Then <see cref="PeerMessage.WakeUp"/>, when the peer may
-    /// have missed something.
+    /// Tells the store that the peer hibernates and needs no ticks until <see cref="Woke"/>. Then <see cref="PeerMessage.WakeUp"/>, when
+    /// the peer may have missed something.
     /// </summary>
     void Slept(Hibernation hibernation);
 
     void Woke();
 
     /// <summary>
-    /// Makes a snapshot of the region for a follower. Then <see cref="PeerMessage.SnapshotMade"/>, and <see cref="PeerMessage.SnapshotDelivered"/> when the
-    /// snapshot is dropped.
+    /// Makes a snapshot of the region for a follower. Then <see cref="PeerMessage.SnapshotMade"/>, and
+    /// <see cref="PeerMessage.SnapshotDelivered"/> when the snapshot is dropped.
     /// </summary>
     void MakeSnapshot(SnapshotRequest request);
 

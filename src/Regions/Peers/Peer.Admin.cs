@@ -110,8 +110,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Leaves a joint configuration. Every leader does so, also one that was elected after the region had entered it. If all incoming voters are on lost
-    /// stores, the outgoing voters stay. Otherwise no voter would be left.
+    /// Leaves a joint configuration. Every leader does so, also one that was elected after the region had entered it. If all incoming
+    /// voters are on lost stores, the outgoing voters stay. Otherwise no voter would be left.
     /// </summary>
     private void LeaveJointConfiguration()
     {
@@ -131,9 +131,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the voter with the longest log among those that have
-    /// responded lately and need no snapshot. A transfer that fails is tried again with each tick, until <see cref="HasHandedOver"/> or until the
-    /// store stops waiting.
+    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the voter with the longest log among those
+    /// that have responded lately and need no snapshot. A transfer that fails is tried again with each tick, until
+    /// <see cref="HasHandedOver"/> or until the store stops waiting.
     /// </summary>
     public void HandOver(TimeSpan now)
     {
@@ -144,8 +144,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and everything that it had proposed
-    /// is answered. A peer that knows no leader may still be elected.
+    /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and everything that it had
+    /// proposed is answered. A peer that knows no leader may still be elected.
     /// </summary>
     public bool HasHandedOver => !_handsOver || State == PeerState.Tombstone || !HasSuccessor
         || (!IsLeader && (IsAsleep || Leader is not null) && _proposals.Count == 0);
@@ -173,14 +173,17 @@ internal sealed partial class Peer
     // PD has to tell the peer again.
 
     /// <summary>
-    /// Lets the region go on without the peers on lost stores. Does nothing if the other peers are a majority, or if the epoch is not the region's.
+    /// Lets the region go on without the peers on lost stores. Does nothing if the other peers are a majority,
+    /// or if the epoch is not the region's.
     /// </summary>
-    /// <param name="minVersion">The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.</param>
+    /// <param name="minVersion">
+    /// The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.
+    /// </param>
     public void IgnoreStores(RegionEpoch epoch, IReadOnlyCollection<ulong> storeIds, ulong minVersion, TimeSpan now)
     {
         // Learners don't help to elect the leader. It removes them.
-        if (State != PeerState.Normal || Self.Role == PeerRole.Learner || !epoch.Equals(Region.RegionEpoch) || storeIds.Contains(_config.StoreId)
-            || Region.IsMajority(p => !storeIds.Contains(p.StoreId)))
+        if (State != PeerState.Normal || Self.Role == PeerRole.Learner || !epoch.Equals(Region.RegionEpoch)
+            || storeIds.Contains(_config.StoreId) || Region.IsMajority(p => !storeIds.Contains(p.StoreId)))
             return;
         Hibernation.Wake(now, wakeLeader: false);
         (_lostStores, _minVersion) = (storeIds, minVersion);
@@ -189,8 +192,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Destroys the peer if it still has this epoch. PD has found that other regions have its keys, or will get them. The peers that would have told this one
-    /// are lost.
+    /// Destroys the peer if it still has this epoch. PD has found that other regions have its keys, or will get them. The peers that would
+    /// have told this one are lost.
     /// </summary>
     public void GiveUp(RegionEpoch epoch)
     {
@@ -208,6 +211,7 @@ internal sealed partial class Peer
             Merge.ProposeNextVersion();
         // Learners go first. If this leader restarts when the lost voters are gone, it ignores no peer any more.
         else if (Region.Peers.Where(p => _raft.IgnoredMembers.Contains(p.Id)).MaxBy(p => p.Role == PeerRole.Learner) is { } gone)
-            ProposeChangePeers(null, new ChangePeerV2Request { Changes = { new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone } } });
+            ProposeChangePeers(null,
+                new ChangePeerV2Request { Changes = { new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone } } });
     }
 }

@@ -25,8 +25,8 @@ internal sealed partial class Peer
     // The number of the sync that the truncation waits for.
     private long _syncNumber;
 
-    // The announced snapshot that is being pulled, or is staged and waits for its Ready, or is being deleted unused. No other snapshot is pulled
-    // meanwhile, because it may use the same folder.
+    // The announced snapshot that is being pulled, or is staged and waits for its Ready, or is being deleted unused. No other snapshot is
+    // pulled meanwhile, because it may use the same folder.
     private RaftMessage? _pulling;
     private bool _snapshotStepped;
     private bool _isSnapshotUnused;
@@ -34,9 +34,9 @@ internal sealed partial class Peer
     // ---- compaction
 
     /// <summary>
-    /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are enough of them to be worth a
-    /// command. Beyond a limit, entries that followers still need are compacted too, until half of the limit is left. The limit is higher for a
-    /// follower that is catching up.
+    /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are enough of them to be
+    /// worth a command. Beyond a limit, entries that followers still need are compacted too, until half of the limit is left. The limit is
+    /// higher for a follower that is catching up.
     /// </summary>
     /// <param name="isIdle">True to compact a small log as well.</param>
     private void ProposeCompaction(bool isIdle)
@@ -53,7 +53,8 @@ internal sealed partial class Peer
         var target = AppliedIndex;
         foreach (var follower in _raft.Followers)
         {
-            // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has not pulled data for a while.
+            // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has not pulled data for
+            // a while.
             var isCatchingUp = follower.State == ReplicationState.Snapshot || follower.SilentChecks < 2;
             var limit = isCatchingUp ? Math.Max(_config.LogLimitBytes, _config.CatchUpLogLimitBytes) : _config.LogLimitBytes;
             // The follower may be unable to install its snapshot, because that would skip a merge.
@@ -79,8 +80,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Truncates this replica's log after a compaction: syncs the data engine up to what is applied, drops the entries, saves a journal snapshot
-    /// under the number before the first event kept, and deletes the events up to that number.
+    /// Truncates this replica's log after a compaction: syncs the data engine up to what is applied, drops the entries, saves a journal
+    /// snapshot under the number before the first event kept, and deletes the events up to that number.
     /// See "A store's two engines" in docs/internals/architecture.md.
     /// </summary>
     private void WantTruncation(ulong index, ulong term)
@@ -119,8 +120,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Answers that are still on their way are
-    /// ignored.
+    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Answers that are still on their way
+    /// are ignored.
     /// </summary>
     private void ForgetTruncations()
     {
@@ -138,7 +139,9 @@ internal sealed partial class Peer
 
     // ---- entries that are no longer in memory
 
-    /// <param name="entries">The entries of whole journal events. A later event, which was not read, may have overwritten the last of them.</param>
+    /// <param name="entries">
+    /// The entries of whole journal events. A later event, which was not read, may have overwritten the last of them.
+    /// </param>
     public void ProvideEntries(LogRead read, IReadOnlyList<Entry> entries) =>
         _raft.ProvideEntries(read, [.. entries.TakeWhile((e, i) => i == 0 || _raft.TermAt(e.Index) == e.Term)]);
 
@@ -155,7 +158,9 @@ internal sealed partial class Peer
     // A follower that needs compacted entries gets a snapshot. The leader sends only its metadata, and the follower pulls the rows. The
     // follower stages them, passes the snapshot to Raft, and installs it through the recorded state Applying.
 
-    /// <summary>Passes the metadata of a finished snapshot to Raft. Called in answer to <see cref="PeerOutput.SnapshotRequests"/>.</summary>
+    /// <summary>
+    /// Passes the metadata of a finished snapshot to Raft. Called in answer to <see cref="PeerOutput.SnapshotRequests"/>.
+    /// </summary>
     /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
     public void ProvideSnapshot(ulong to, Region? region, ulong index)
     {
@@ -258,7 +263,8 @@ internal sealed partial class Peer
     {
         var ready = _persisting;
         Invariant.Check(
-            ready?.Snapshot is not null, $"region {Region.Id}, peer {Self.Id}: a snapshot was installed, but no installation was requested");
+            ready?.Snapshot is not null,
+            $"region {Region.Id}, peer {Self.Id}: a snapshot was installed, but no installation was requested");
         Region = region;
         Merge.OnSnapshotInstalled();
         _compactedIndex = ready.Snapshot.Metadata.Index;

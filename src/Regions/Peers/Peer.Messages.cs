@@ -43,7 +43,8 @@ internal sealed partial class Peer
             return;
         }
 
-        // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it will hear from the next leader.
+        // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it will hear from the
+        // next leader.
         if (message.ExtraMsg is { } extra)
             Hibernation.Step(message.FromPeer, extra, now);
         if (message.Message is null || !Hibernation.WakeByMessage(message.Message, now))
@@ -72,10 +73,10 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Reacts when no leader was heard for a long time. A removed voter learns of its removal when it campaigns. A learner never campaigns: if it
-    /// missed its removal, it would keep its range blocked for regions that come to this store later. So a learner asks the other members. An
-    /// uninitialised peer knows no members, and stops. That is safe: it has never voted, its promises to a leader have expired, and its journal keeps
-    /// its term in case a message creates it again.
+    /// Reacts when no leader was heard for a long time. A removed voter learns of its removal when it campaigns. A learner never campaigns:
+    /// if it missed its removal, it would keep its range blocked for regions that come to this store later. So a learner asks the other
+    /// members. An uninitialised peer knows no members, and stops. That is safe: it has never voted, its promises to a leader have expired,
+    /// and its journal keeps its term in case a message creates it again.
     /// </summary>
     private void CheckLeaderSilence()
     {

@@ -57,11 +57,15 @@ internal sealed partial class Peer
 
     /// <summary>An entry that this peer appended while it led, and the requests that wait for it.</summary>
     /// <param name="EndsEarly">
-    /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers refuse it.
+    /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers
+    /// refuse it.
     /// </param>
     private sealed record Proposal(ulong Index, ulong Term, IReadOnlyList<RegionRequest> Requests, bool EndsEarly)
     {
-        /// <summary>Blind writes that were answered at the commit. They count as pending until they are applied, so a slow applier slows clients down.</summary>
+        /// <summary>
+        /// Blind writes that were answered at the commit. They count as pending until they are applied,
+        /// so a slow applier slows clients down.
+        /// </summary>
         public IReadOnlyList<WriteRequest> Answered { get; init; } = [];
     }
 
@@ -186,7 +190,8 @@ internal sealed partial class Peer
     private Error? Recheck(RegionRequest request) => EpochMismatch(request) ?? request.CheckFlashback(Region);
 
     /// <summary>
-    /// Checks the request's epoch. A command on keys needs the current range; a command that changes range or membership needs the whole epoch.
+    /// Checks the request's epoch. A command on keys needs the current range; a command that changes range or membership needs the
+    /// whole epoch.
     /// </summary>
     private Error? EpochMismatch(RegionRequest request)
     {
@@ -232,7 +237,9 @@ internal sealed partial class Peer
 
     private bool MustReleaseHeld => _held is not null && !ExpectsLeader;
 
-    /// <summary>Holds a read or a write that would be refused for lack of a leader. During a transfer, the old leader still serves reads.</summary>
+    /// <summary>
+    /// Holds a read or a write that would be refused for lack of a leader. During a transfer, the old leader still serves reads.
+    /// </summary>
     /// <param name="refusal">The result of <see cref="Check"/>.</param>
     private bool TryHold(RegionRequest request, Error? refusal)
     {
@@ -331,8 +338,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Reports this peer's proposals from <paramref name="firstIndex"/> on as undetermined, because they are no longer in its log. Another replica
-    /// may still have such an entry, be elected and commit it. Only another entry applied at the same index proves that it never will be committed.
+    /// Reports this peer's proposals from <paramref name="firstIndex"/> on as undetermined, because they are no longer in its log. Another
+    /// replica may still have such an entry, be elected and commit it. Only another entry applied at the same index proves that it never
+    /// will be committed.
     /// </summary>
     private void ReportProposalsGoneFromLog(ulong firstIndex)
     {
@@ -345,7 +353,9 @@ internal sealed partial class Peer
         }
     }
 
-    /// <summary>Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no effect.</summary>
+    /// <summary>
+    /// Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no effect.
+    /// </summary>
     private Error ErrorOf(Refusal refusal, long bytes) => refusal switch
     {
         Refusal.NoLeader or Refusal.NotLeader => NotLeader(),
@@ -369,7 +379,8 @@ internal sealed partial class Peer
             if (!proposal.EndsEarly || proposal.Term != Term)
                 continue;
             var requests = proposal.Requests.ToLookup(Scheduler.MayEndEarly);
-            node.Value = proposal with { Requests = [.. requests[false]], Answered = [.. requests[true].OfType<WriteRequest>()], EndsEarly = false };
+            node.Value =
+                proposal with { Requests = [.. requests[false]], Answered = [.. requests[true].OfType<WriteRequest>()], EndsEarly = false };
             foreach (var request in requests[true])
             {
                 if (request is LatchedRequest latched)
@@ -440,7 +451,9 @@ internal sealed partial class Peer
         Reply(request, error, result);
     }
 
-    /// <summary>Removes and returns the requests that were never proposed. They are in no log, so that failing them is always right.</summary>
+    /// <summary>
+    /// Removes and returns the requests that were never proposed. They are in no log, so that failing them is always right.
+    /// </summary>
     private List<RegionRequest> TakeNeverProposed()
     {
         var requests = Reads.TakeAll();
@@ -460,9 +473,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Reports proposals whose outcome this peer cannot learn. After a loss of leadership, the entry that is applied at a proposal's index decides
-    /// its outcome. If none is applied for a long time (the peer may be cut off), the callers hear that the outcome is undetermined, never that the
-    /// request failed.
+    /// Reports proposals whose outcome this peer cannot learn. After a loss of leadership, the entry that is applied at a proposal's index
+    /// decides its outcome. If none is applied for a long time (the peer may be cut off), the callers hear that the outcome is
+    /// undetermined, never that the request failed.
     /// </summary>
     private void ReportLostProposals()
     {
@@ -470,7 +483,8 @@ internal sealed partial class Peer
             return;
         if (IsLeader)
         {
-            // Proposals from an earlier term that are no longer in the log. In an idle region no other entry would ever be applied at their indices.
+            // Proposals from an earlier term that are no longer in the log. In an idle region no other entry would ever be applied at
+            // their indices.
             ReportProposalsGoneFromLog(_raft.LastIndex + 1);
             return;
         }
@@ -492,7 +506,8 @@ internal sealed partial class Peer
     private Error NotLeader() => RegionErrors.NotLeader(Region.Id, IsLeader ? null : Leader);
 
     /// <summary>
-    /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being destroyed or replaced by a snapshot.
+    /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being destroyed or replaced by
+    /// a snapshot.
     /// </summary>
     public void FailAll(string why)
     {

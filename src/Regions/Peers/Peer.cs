@@ -12,9 +12,9 @@ using TiKvActors.Regions.Scheduler;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// One replica of one region: a <see cref="RaftNode"/> plus what a region adds to it (range, epoch, requests, snapshots, compaction). Pure and
-/// deterministic: no actor, no clock, no disk. Inputs are method calls with a monotonic <c>now</c>; <see cref="TakeOutput"/> returns everything that
-/// the caller has to do. Not thread-safe.
+/// One replica of one region: a <see cref="RaftNode"/> plus what a region adds to it (range, epoch, requests, snapshots, compaction). Pure
+/// and deterministic: no actor, no clock, no disk. Inputs are method calls with a monotonic <c>now</c>; <see cref="TakeOutput"/> returns
+/// everything that the caller has to do. Not thread-safe.
 /// <code>
 ///              append to an uninitialised or far-behind peer
 ///   Normal  ────────────── snapshot staged ──────────────►  Applying
@@ -33,7 +33,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
     private readonly LogSegments _segments;
 
-    /// <summary>Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every garbage collection.</summary>
+    /// <summary>
+    /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every garbage collection.
+    /// </summary>
     private PeerOutput? _out;
     private SoftState _soft;
 
@@ -149,8 +151,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     // ---- ticks
 
     /// <summary>
-    /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the pause was. The caller may also hold
-    /// back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up for them later.
+    /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the pause was. The
+    /// caller may also hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up for them later.
     /// </summary>
     public void Tick(TimeSpan now)
     {
@@ -178,7 +180,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     }
 
     /// <summary>
-    /// The number of coming ticks that would only make counters larger, unless something else happens; <see cref="int.MaxValue"/> while the peer hibernates.
+    /// The number of coming ticks that would only make counters larger, unless something else happens; <see cref="int.MaxValue"/> while the
+    /// peer hibernates.
     /// </summary>
     public int IdleTicks
     {
@@ -262,7 +265,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             Out.Persist = new Protocol.RaftAdvanced { HardState = ready.HardState, Entries = { ready.Entries } };
     }
 
-    /// <summary>Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event <paramref name="sequenceNr"/>.</summary>
+    /// <summary>
+    /// Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event <paramref name="sequenceNr"/>.
+    /// </summary>
     public void Persisted(long sequenceNr, TimeSpan now)
     {
         var ready = _persisting;
@@ -313,8 +318,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     }
 
     /// <summary>
-    /// Notes that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of the entries since the last
-    /// call, in order.
+    /// Notes that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of the entries since the
+    /// last call, in order.
     /// </summary>
     /// <param name="locks">The number of locks in the region's rows; null if it is not known.</param>
     public void Applied(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects, int? locks, TimeSpan now)

@@ -10,7 +10,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>The messages that a peer receives: from clients and from its store, and the results of the jobs that others do for it.</summary>
+/// <summary>
+/// The messages that a peer receives: from clients and from its store, and the results of the jobs that others do for it.
+/// </summary>
 internal static class PeerMessage
 {
     /// <summary>Requests of clients, all for this region.</summary>
@@ -34,16 +36,20 @@ internal static class PeerMessage
     }
 
     /// <summary>Wakes a peer that hibernates.</summary>
-    /// <param name="LostStoreId">The store with another peer of the region that this store has lost contact with; 0 if there is none.</param>
+    /// <param name="LostStoreId">
+    /// The store with another peer of the region that this store has lost contact with; 0 if there is none.
+    /// </param>
     public sealed record WakeUp(ulong LostStoreId);
 
     /// <summary>
-    /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>. The applier sends the answer
-    /// to the store.
+    /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>. The applier sends the
+    /// answer to the store.
     /// </summary>
     public sealed record Resolve(ulong Timestamp);
 
-    /// <summary>Tells the peer that its region can go on only if it ignores stores that are lost: see <see cref="Peer.IgnoreStores"/>.</summary>
+    /// <summary>
+    /// Tells the peer that its region can go on only if it ignores stores that are lost: see <see cref="Peer.IgnoreStores"/>.
+    /// </summary>
     public sealed record IgnoreStores(RegionEpoch Epoch, IReadOnlyCollection<ulong> StoreIds, ulong MinVersion);
 
     /// <summary>Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="Peer.GiveUp"/>.</summary>
@@ -94,7 +100,9 @@ internal static class PeerMessage
     /// <summary>The applier no longer knows the region. Nothing more of it is applied.</summary>
     public sealed record ApplierReleased(ulong RegionId);
 
-    /// <summary>Latched requests were decided, in the order in which they were sent. A failure means that the request could not be read.</summary>
+    /// <summary>
+    /// Latched requests were decided, in the order in which they were sent. A failure means that the request could not be read.
+    /// </summary>
     public sealed record Decided(IReadOnlyList<(LatchedRequest Request, Exception? Failure)> Requests);
 
     /// <summary>The store's data can't be read. The peer must stop.</summary>
@@ -144,8 +152,8 @@ internal sealed record PeerStatus(
 }
 
 /// <summary>
-/// Asks an applier for the safe timestamp of a region. Its leader guarantees that nothing more is committed at or below <paramref name="Bound"/>,
-/// except by transactions that already hold locks.
+/// Asks an applier for the safe timestamp of a region. Its leader guarantees that nothing more is committed at or below
+/// <paramref name="Bound"/>, except by transactions that already hold locks.
 /// </summary>
 /// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the answer.</param>
 /// <param name="Term">The term in which the leader was elected.</param>

@@ -9,8 +9,8 @@ using TiKvActors.Regions.Scheduler;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// The work that a <see cref="Peer"/> asks its shell to do now, as returned by <see cref="Peer.TakeOutput"/>. No part of it has to wait for another
-/// part.
+/// The work that a <see cref="Peer"/> asks its shell to do now, as returned by <see cref="Peer.TakeOutput"/>. No part of it has to wait for
+/// another part.
 /// </summary>
 internal sealed class PeerOutput
 {
@@ -31,7 +31,8 @@ internal sealed class PeerOutput
     public IReadOnlyList<Entry> Apply { get; set; } = [];
 
     /// <summary>
-    /// True if a request waits until all entries handed out so far are applied. Otherwise a follower's entries may be applied later, together.
+    /// True if a request waits until all entries handed out so far are applied. Otherwise a follower's entries may be applied later,
+    /// together.
     /// </summary>
     public bool AwaitsApplication { get; set; }
 
@@ -59,12 +60,14 @@ internal sealed class PeerOutput
     public RaftMessage? PullSnapshot { get; set; }
 
     /// <summary>
-    /// A staged snapshot that will not be installed. Its rows have to be deleted; then <see cref="Peer.UnusedSnapshotDeleted"/>, and its range is
-    /// free again.
+    /// A staged snapshot that will not be installed. Its rows have to be deleted; then <see cref="Peer.UnusedSnapshotDeleted"/>, and its
+    /// range is free again.
     /// </summary>
     public RaftMessage? UnusedSnapshot { get; set; }
 
-    /// <summary>If not null, the data engine has to be synced before a truncation; then <see cref="Peer.DataSynced"/> with this number.</summary>
+    /// <summary>
+    /// If not null, the data engine has to be synced before a truncation; then <see cref="Peer.DataSynced"/> with this number.
+    /// </summary>
     public long? SyncData { get; set; }
 
     /// <summary>
@@ -75,13 +78,17 @@ internal sealed class PeerOutput
     /// <summary>Splits for which PD has to be asked for ids; then <see cref="Peer.ProposeSplit"/>.</summary>
     public List<SplitRequest> SplitIdsWanted { get; } = [];
 
-    /// <summary>Requested merges for which the other region's state on this store has to be read; then <see cref="PeerMerge.Propose"/>.</summary>
+    /// <summary>
+    /// Requested merges for which the other region's state on this store has to be read; then <see cref="PeerMerge.Propose"/>.
+    /// </summary>
     public List<MergeRequest> MergesWanted { get; } = [];
 
     /// <summary>The splits, and the merges of other regions into this one, that were applied here, in their order.</summary>
     public List<RangeChange> RangeChanges { get; } = [];
 
-    /// <summary>If not null, the data engine has to be synced because a merge has been applied; then <see cref="PeerMerge.Stored"/> with this index.</summary>
+    /// <summary>
+    /// If not null, the data engine has to be synced because a merge has been applied; then <see cref="PeerMerge.Stored"/> with this index.
+    /// </summary>
     public ulong? SyncMerge { get; set; }
 
     /// <summary>
@@ -94,7 +101,8 @@ internal sealed class PeerOutput
     public bool Destroy { get; set; }
 
     /// <summary>
-    /// True if the peer should stop, because it has never received data and no leader contacts it any more. A later message creates it again.
+    /// True if the peer should stop, because it has never received data and no leader contacts it any more.
+    /// A later message creates it again.
     /// </summary>
     public bool GiveUp { get; set; }
 
@@ -163,6 +171,8 @@ internal abstract record RangeChange;
 internal sealed record MergeTask(Region Region, Region Source, ulong PreparedAt) : RangeChange;
 
 /// <param name="Created">The new regions whose peers start on this store now.</param>
-/// <param name="Campaign">True if this peer led the parent region: the new peers then campaign at once instead of after an election timeout.</param>
+/// <param name="Campaign">
+/// True if this peer led the parent region: the new peers then campaign at once instead of after an election timeout.
+/// </param>
 internal sealed record SplitTask(Region Derived, IReadOnlyList<Region> Regions, IReadOnlyList<Region> Created, bool Campaign)
     : RangeChange;

@@ -9,7 +9,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Starts a peer from what the journal and the data engine hold, and destroys a removed one until only its tombstone is left.</summary>
+/// <summary>
+/// Starts a peer from what the journal and the data engine hold, and destroys a removed one until only its tombstone is left.
+/// </summary>
 internal sealed partial class PeerShell
 {
     private sealed record InterruptedInstallFinished(RegionLocalState State, RaftApplyState Apply);
@@ -76,14 +78,15 @@ internal sealed partial class PeerShell
         if (initialized && neverRan && apply!.AppliedIndex != RegionState.InitialLogIndex)
         {
             // Only a region that has applied nothing yet may have an empty journal. This peer has lost its votes and its log.
-            Refuse($"the data engine has applied entry {apply.AppliedIndex}, but the journal is empty: the directory raft/ may have been lost");
+            Refuse($"the data engine has applied entry {apply.AppliedIndex}, but the journal is empty: "
+                + "the directory raft/ may have been lost");
             return;
         }
 
         if (!initialized && (_truncated is not null || _recovered.Count > 0 || _hardState is { Commit: > 0 }))
         {
-            // The peer has acknowledged entries that can only be applied to the lost data. If a split of the parent region writes the region's state
-            // again, the next start uses that.
+            // The peer has acknowledged entries that can only be applied to the lost data. If a split of the parent region writes the
+            // region's state again, the next start uses that.
             Refuse(
                 $"the journal has entries up to {(_recovered.Count > 0 ? _recovered[^1].Index : _hardState?.Commit)}, "
                     + "but the data engine has no such region: the directory data/ may have been lost");
@@ -167,9 +170,9 @@ internal sealed partial class PeerShell
     // ---- an interrupted installation
 
     /// <summary>
-    /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then installs the rows. The record
-    /// is certainly durable. A store that opens finds only durable records, and a failed peer's record is synced before the peer starts again
-    /// (<see cref="PeerStates.ReadFailedPeer"/>).
+    /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then installs the rows.
+    /// The record is certainly durable. A store that opens finds only durable records, and a failed peer's record is synced before the peer
+    /// starts again (<see cref="PeerStates.ReadFailedPeer"/>).
     /// </summary>
     private void FinishInterruptedInstall()
     {
@@ -220,8 +223,8 @@ internal sealed partial class PeerShell
     // ---- destruction
 
     /// <summary>
-    /// Begins to destroy a peer that was removed from the region. First the applier gives the region up, then the tombstone becomes durable, then
-    /// everything else is deleted.
+    /// Begins to destroy a peer that was removed from the region. First the applier gives the region up, then the tombstone becomes
+    /// durable, then everything else is deleted.
     /// </summary>
     private void BeginDestroy()
     {
@@ -305,13 +308,14 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Returns whether the peer ever had data: only then does its region have an epoch. A peer without data needs no tombstone, because it never
-    /// voted. If the store has data of the region, it belongs to another peer, which a split has created meanwhile.
+    /// Returns whether the peer ever had data: only then does its region have an epoch. A peer without data needs no tombstone, because it
+    /// never voted. If the store has data of the region, it belongs to another peer, which a split has created meanwhile.
     /// </summary>
     private static bool HadData(Region tombstone) => tombstone.RegionEpoch is not null;
 
     /// <summary>
-    /// Deletes the journal, once no write of this peer to the journal or to the snapshot store is in flight. A later write would stay there for ever.
+    /// Deletes the journal, once no write of this peer to the journal or to the snapshot store is in flight. A later write would stay there
+    /// for ever.
     /// </summary>
     private void PurgeJournal()
     {

@@ -33,7 +33,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Sends a heartbeat to PD if it is due. All leaders of a store are due at about the same time, so that few messages carry their heartbeats.
+    /// Sends a heartbeat to PD if it is due. All leaders of a store are due at about the same time, so that few messages carry
+    /// their heartbeats.
     /// </summary>
     private void SendHeartbeatIfDue(TimeSpan now)
     {
@@ -174,7 +175,9 @@ internal sealed partial class PeerShell
             AskPd(next);
     }
 
-    /// <summary>Gives up a split for which PD has not sent ids in time. Ids that PD may have assigned stay unused, which does no harm.</summary>
+    /// <summary>
+    /// Gives up a split for which PD has not sent ids in time. Ids that PD may have assigned stay unused, which does no harm.
+    /// </summary>
     private void ExpireSplits(TimeSpan now)
     {
         if (!_splitsAtPd.TryPeek(out var split) || now - _splitAskedAt < _host.SnapshotSettings.ChunkTimeout)

@@ -7,9 +7,9 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Makes and installs snapshots, and resets or truncates the journal. An installation has these steps and can be resumed after each of them (fail
-/// points in <see cref="RegionFailPoints"/> and <see cref="Storage.FailPoints"/>): the applier gives the region up → state Applying is recorded and
-/// synced → the journal is reset → the rows are ingested and the state is Normal again.
+/// Makes and installs snapshots, and resets or truncates the journal. An installation has these steps and can be resumed after each of them
+/// (fail points in <see cref="RegionFailPoints"/> and <see cref="Storage.FailPoints"/>): the applier gives the region up → state Applying
+/// is recorded and synced → the journal is reset → the rows are ingested and the state is Normal again.
 /// </summary>
 internal sealed partial class PeerShell
 {
@@ -58,8 +58,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Passes finished snapshots on to the peer. A snapshot may contain entries that the peer doesn't know to be applied yet; it then waits until the
-    /// applier has reported them.
+    /// Passes finished snapshots on to the peer. A snapshot may contain entries that the peer doesn't know to be applied yet; it then waits
+    /// until the applier has reported them.
     /// </summary>
     private void OfferSnapshots()
     {
@@ -74,8 +74,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Pulls the rows of an announced snapshot from the sender's store. If the range overlaps with another region on this store, nothing is pulled,
-    /// and the leader tries again later.
+    /// Pulls the rows of an announced snapshot from the sender's store. If the range overlaps with another region on this store, nothing is
+    /// pulled, and the leader tries again later.
     /// </summary>
     private void PullSnapshot(RaftMessage announcement)
     {
@@ -132,8 +132,8 @@ internal sealed partial class PeerShell
             case InstallRecorded:
                 _failPoints.Hit(RegionFailPoints.InstallRecorded);
                 _isInstallRecorded = true;
-                // Wait for a truncation that is under way. Its answers could be mistaken for those of the reset, because both may have the same
-                // sequence number.
+                // Wait for a truncation that is under way. Its answers could be mistaken for those of the reset, because both may have the
+                // same sequence number.
                 if (_truncate is null)
                     ResetJournal(install.Record);
                 return true;
@@ -152,7 +152,8 @@ internal sealed partial class PeerShell
                 _isComparingMerge = false;
                 return true;
             case PeerMessage.Decided or PeerMessage.ReadFailed or LogEntriesRead or DataSynced or PeerMessage.ApplyFailed:
-            case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed or PeerMessage.Tick or RaftMessage:
+            case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed
+                or PeerMessage.Tick or RaftMessage:
             case RegionMeasured or MergeStored:
                 // Answers that the installation has made obsolete, and messages that Raft repeats.
                 return true;
@@ -196,8 +197,8 @@ internal sealed partial class PeerShell
     // ---- the journal's snapshot
 
     /// <summary>
-    /// Replaces the whole journal by a snapshot of hard state and truncated (index, term). The snapshot gets the last sequence number that was handed
-    /// out: no write is in flight, and none of the events is kept.
+    /// Replaces the whole journal by a snapshot of hard state and truncated (index, term). The snapshot gets the last sequence number that
+    /// was handed out: no write is in flight, and none of the events is kept.
     /// </summary>
     private void ResetJournal(ApplyingSnapshot record)
     {

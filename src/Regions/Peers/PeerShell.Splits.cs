@@ -96,7 +96,8 @@ internal sealed partial class PeerShell
         var load = _loadSplitter.LastSecond;
         Split([key], SplitReason.Load, string.Create(
             CultureInfo.InvariantCulture,
-            $"in the last second it got {load.ReadRequests} reads, sent {load.ReadBytes / 1048576.0:0.#} MiB and scanned for {load.ScanTime.TotalMilliseconds:0} ms"));
+            $"in the last second it got {load.ReadRequests} reads, "
+                + $"sent {load.ReadBytes / 1048576.0:0.#} MiB and scanned for {load.ScanTime.TotalMilliseconds:0} ms"));
     }
 
     private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)
@@ -122,5 +123,6 @@ internal sealed partial class PeerShell
         return statistics;
     }
 
-    private RegionStatistics SizeStatistics() => new() { ApproximateSize = (ulong)_size.Size.Bytes, ApproximateKeys = (ulong)_size.Size.Rows };
+    private RegionStatistics SizeStatistics() =>
+        new() { ApproximateSize = (ulong)_size.Size.Bytes, ApproximateKeys = (ulong)_size.Size.Rows };
 }

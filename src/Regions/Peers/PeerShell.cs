@@ -12,10 +12,10 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Determines the order of everything around one <see cref="Peer"/>. It passes messages in and takes one <see cref="PeerOutput"/> for many of them.
-/// Then it has the output persisted, sent, applied and read, and takes installation, truncation and destruction step by step, with a fail point
-/// between any two steps. The <see cref="Peer"/> makes the decisions about Raft and the region, and the host does the work. Single-threaded,
-/// deterministic.
+/// Determines the order of everything around one <see cref="Peer"/>. It passes messages in and takes one <see cref="PeerOutput"/> for many
+/// of them. Then it has the output persisted, sent, applied and read, and takes installation, truncation and destruction step by step, with
+/// a fail point between any two steps. The <see cref="Peer"/> makes the decisions about Raft and the region, and the host does the work.
+/// Single-threaded, deterministic.
 /// <code>
 ///   Recovering ──► Running ◄──► Installing (a snapshot)
 ///       │             │
@@ -250,7 +250,9 @@ internal sealed partial class PeerShell
 
     private Context CurrentContext() => new() { RegionId = _start.RegionId, RegionEpoch = _peer.Region.RegionEpoch, Peer = _peer.Self };
 
-    /// <summary>Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends its heartbeats to PD.</summary>
+    /// <summary>
+    /// Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends its heartbeats to PD.
+    /// </summary>
     private void ReportSleep()
     {
         if (_peer.IsAsleep == _isAsleep)
@@ -398,7 +400,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Notes that the event of the last <see cref="IPeerHost.Persist"/> is durable, under this sequence number. May be called in every phase.
+    /// Notes that the event of the last <see cref="IPeerHost.Persist"/> is durable, under this sequence number.
+    /// May be called in every phase.
     /// </summary>
     public void Persisted(long sequenceNr)
     {
@@ -411,8 +414,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Begins to hand over the leadership. Only a running peer can lead, or one that will campaign as soon as it runs; every other peer reports at
-    /// once that it is done.
+    /// Begins to hand over the leadership. Only a running peer can lead, or one that will campaign as soon as it runs; every other peer
+    /// reports at once that it is done.
     /// </summary>
     private void BeginHandOver()
     {
@@ -490,7 +493,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Returns the wanted entries from the events of a <see cref="LogReadTask"/>. Each event overwrites the log from its own first entry on.
+    /// Returns the wanted entries from the events of a <see cref="LogReadTask"/>. Each event overwrites the log from its own first
+    /// entry on.
     /// </summary>
     public static List<Entry> ReadEntries(IEnumerable<RaftAdvanced> events, Raft.LogRead wanted)
     {

@@ -1,9 +1,9 @@
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Decides which ticks of its store a peer gets as messages. Most ticks would only make the peer's counters larger. So the peer asks for the next tick
-/// that does more, and counts the earlier ones when that tick or another message comes. A store with thousands of regions would otherwise spend most of
-/// its time on ticks. Only <see cref="IsDue"/> is thread-safe; the peer calls everything else.
+/// Decides which ticks of its store a peer gets as messages. Most ticks would only make the peer's counters larger. So the peer asks for
+/// the next tick that does more, and counts the earlier ones when that tick or another message comes. A store with thousands of regions
+/// would otherwise spend most of its time on ticks. Only <see cref="IsDue"/> is thread-safe; the peer calls everything else.
 /// </summary>
 internal sealed class PeerTicks(StoreTicks store)
 {
@@ -29,8 +29,8 @@ internal sealed class PeerTicks(StoreTicks store)
     public int TakePassed() => Take(Math.Min(store.Count, _asked - 1));
 
     /// <summary>
-    /// Returns the number of ticks to count when <see cref="PeerMessage.Tick"/> arrives. Ticks that have passed while the message waited don't count, because a
-    /// leader's messages may be waiting behind it.
+    /// Returns the number of ticks to count when <see cref="PeerMessage.Tick"/> arrives. Ticks that have passed while the message waited
+    /// don't count, because a leader's messages may be waiting behind it.
     /// </summary>
     public int TakeDue()
     {
@@ -42,7 +42,9 @@ internal sealed class PeerTicks(StoreTicks store)
         return ticks;
     }
 
-    /// <param name="idleTicks">The number of ticks that would only be counted; <see cref="int.MaxValue"/> if the peer needs no ticks.</param>
+    /// <param name="idleTicks">
+    /// The number of ticks that would only be counted; <see cref="int.MaxValue"/> if the peer needs no ticks.
+    /// </param>
     public void Skip(int idleTicks)
     {
         if (_asked <= store.Count)

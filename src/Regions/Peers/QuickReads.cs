@@ -4,8 +4,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Answers gets and decides writes on their peer's thread if their keys are in memory, which costs less than waking a reader. The peers of a store
-/// share one instance. Thread-safe.
+/// Answers gets and decides writes on their peer's thread if their keys are in memory, which costs less than waking a reader. The peers of
+/// a store share one instance. Thread-safe.
 /// </summary>
 /// <param name="memorySnapshot">Takes a snapshot of the data engine that throws an exception instead of reading from the disk.</param>
 internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
@@ -13,7 +13,9 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
     /// <summary>The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.</summary>
     public const int MaxReads = 64, MaxBytes = 256 << 10;
 
-    /// <summary>The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an exception.</summary>
+    /// <summary>
+    /// The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an exception.
+    /// </summary>
     public const int CallsAfterMiss = 64;
 
     private int _callsToSkip;
@@ -37,7 +39,9 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         return left;
     }
 
-    /// <summary>Decides writes that depend on what they read. They are proposed sooner than through a reader, so more of them share an entry.</summary>
+    /// <summary>
+    /// Decides writes that depend on what they read. They are proposed sooner than through a reader, so more of them share an entry.
+    /// </summary>
     /// <param name="decided">The message for the peer; null if nothing was decided.</param>
     /// <returns>The requests that are left for a reader.</returns>
     public IReadOnlyList<DecisionTask> Decide(IReadOnlyList<DecisionTask> decisions, out PeerMessage.Decided? decided)

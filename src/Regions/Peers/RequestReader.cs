@@ -41,7 +41,8 @@ internal static class RequestReader
             task.Request.Load?.AddRead(sent.Bytes, sent.Rows);
     }
 
-    public static PeerMessage.Decided Execute(IReadOnlyList<DecisionTask> tasks, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)
+    public static PeerMessage.Decided Execute(
+        IReadOnlyList<DecisionTask> tasks, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)
     {
         var decided = new (LatchedRequest, Exception?)[tasks.Count];
         for (var i = 0; i < tasks.Count; i++)

@@ -4,11 +4,11 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read. A later read at a higher
-/// timestamp waits until these commits are applied. All of this happens on the peer's thread, so that no read can slip in between. Reads that earlier
-/// leaders served are covered by a timestamp that PD issues after this peer has begun to lead. Until the peer has it, such transactions fall back to
-/// two-phase commit. They also do so after a read far ahead of PD's clock, which comes from a client with a wrong clock: the next leader's timestamp
-/// from PD might be below the commits that follow such a read.
+/// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read. A later read at a
+/// higher timestamp waits until these commits are applied. All of this happens on the peer's thread, so that no read can slip in between.
+/// Reads that earlier leaders served are covered by a timestamp that PD issues after this peer has begun to lead. Until the peer has it,
+/// such transactions fall back to two-phase commit. They also do so after a read far ahead of PD's clock, which comes from a client with a
+/// wrong clock: the next leader's timestamp from PD might be below the commits that follow such a read.
 /// </summary>
 internal sealed class CommitTimestamps(PeerConfig config)
 {
@@ -38,8 +38,8 @@ internal sealed class CommitTimestamps(PeerConfig config)
     }
 
     /// <returns>
-    /// The highest read timestamp above which this peer still chooses commit timestamps, when <paramref name="passed"/> has gone by since PD issued
-    /// <paramref name="timestamp"/>.
+    /// The highest read timestamp above which this peer still chooses commit timestamps, when <paramref name="passed"/> has gone by since
+    /// PD issued <paramref name="timestamp"/>.
     /// </returns>
     private ulong ReadTsLimit(ulong timestamp, TimeSpan passed) =>
         timestamp + (ulong)TimestampLayout.Compose((long)(passed + config.MaxReadAhead).TotalMilliseconds, 0);
@@ -51,7 +51,9 @@ internal sealed class CommitTimestamps(PeerConfig config)
             _highestReadTs = Math.Max(_highestReadTs, timestamp);
     }
 
-    /// <summary>Forgets what is known of earlier reads and writes, because the region now has keys that other leaders have served.</summary>
+    /// <summary>
+    /// Forgets what is known of earlier reads and writes, because the region now has keys that other leaders have served.
+    /// </summary>
     public void Forget()
     {
         _termOfKnownReads = 0;
@@ -73,8 +75,8 @@ internal sealed class CommitTimestamps(PeerConfig config)
     }
 
     /// <summary>
-    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit timestamps from PD are above it anyway,
-    /// for transactions whose locks are not applied yet.
+    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit timestamps from PD are above
+    /// it anyway, for transactions whose locks are not applied yet.
     /// </summary>
     /// <returns>The timestamp at or below which none of the commits under way commits.</returns>
     public ulong Resolve(ulong timestamp)

@@ -7,8 +7,8 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// What a region's <see cref="TxnScheduler"/> needs from the region's replication. A method may call the scheduler back before it returns, for
-/// example because a proposal is refused.
+/// What a region's <see cref="TxnScheduler"/> needs from the region's replication. A method may call the scheduler back before it returns,
+/// for example because a proposal is refused.
 /// </summary>
 internal interface IReplicatedRegion
 {
@@ -26,13 +26,14 @@ internal interface IReplicatedRegion
     bool IsSplitting { get; }
 
     /// <summary>
-    /// Waits for a read index. Then <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or <see cref="TxnScheduler.EndStep"/> with an error.
+    /// Waits for a read index. Then <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or <see cref="TxnScheduler.EndStep"/> with
+    /// an error.
     /// </summary>
     void Read(LatchedRequest request);
 
     /// <summary>
-    /// Adds the writes of a step to the open batch, which becomes the next entry. The request's <see cref="RegionRequest.MinAppliedIndex"/> is 0
-    /// until that entry is in the log, and its index from then on. Then <see cref="TxnScheduler.EndStep"/>.
+    /// Adds the writes of a step to the open batch, which becomes the next entry. The request's <see cref="RegionRequest.MinAppliedIndex"/>
+    /// is 0 until that entry is in the log, and its index from then on. Then <see cref="TxnScheduler.EndStep"/>.
     /// </summary>
     void Write(LatchedRequest request, LatchedStep.Write step);
 

@@ -4,8 +4,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// In-memory latches on keys and key ranges. Unlike locks, they are never persisted. A holder queues for everything that it needs at once, in the
-/// order of arrival, so that latches cannot deadlock. A range has to be compared with all holders, so ranges are only for rare requests.
+/// In-memory latches on keys and key ranges. Unlike locks, they are never persisted. A holder queues for everything that it needs at once,
+/// in the order of arrival, so that latches cannot deadlock. A range has to be compared with all holders,
+/// so ranges are only for rare requests.
 /// </summary>
 internal sealed class Latches<T>
     where T : class
@@ -21,8 +22,8 @@ internal sealed class Latches<T>
     public bool IsHeld(LatchRange range) => _rangeHolders.Any(h => h.Overlaps(range)) || _queues.Keys.Any(range.Contains);
 
     /// <param name="isNext">
-    /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges are held: overtaking in several
-    /// queues could cause a deadlock.
+    /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges are held: overtaking
+    /// in several queues could cause a deadlock.
     /// </param>
     /// <returns>True if the owner may go on at once; false if it waits and a later <see cref="Release"/> will return it.</returns>
     public bool Acquire(T owner, IEnumerable<ByteString> keys, IReadOnlyList<LatchRange>? ranges = null, bool isNext = false)

@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The requests of one region that wait for locks of other transactions, by key. The oldest transaction is woken first, so that none starves: a
-/// transaction that begins again instead of waiting gets a later start timestamp.
+/// The requests of one region that wait for locks of other transactions, by key. The oldest transaction is woken first, so that none
+/// starves: a transaction that begins again instead of waiting gets a later start timestamp.
 /// </summary>
 internal sealed class LockWaits
 {

@@ -10,8 +10,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The pessimistic locks that a leader keeps in memory, so that taking a lock costs no log entry. They are valid in one term only: another leader may
-/// have given the keys to other transactions. So each method gets the current term, and drops the locks of an earlier one.
+/// The pessimistic locks that a leader keeps in memory, so that taking a lock costs no log entry. They are valid in one term only: another
+/// leader may have given the keys to other transactions. So each method gets the current term, and drops the locks of an earlier one.
 /// </summary>
 internal sealed class MemoryLocks(PeerConfig config)
 {
@@ -119,12 +119,14 @@ internal sealed class MemoryLocks(PeerConfig config)
         return lasting;
     }
 
-    private IEnumerable<KeyValuePair<ByteString, LockRecord>> Unchanged(IEnumerable<KeyValuePair<ByteString, LockRecord>> locks, ulong term) =>
+    private IEnumerable<KeyValuePair<ByteString, LockRecord>> Unchanged(
+        IEnumerable<KeyValuePair<ByteString, LockRecord>> locks, ulong term) =>
         locks.Where(l => In(term).TryGetValue(l.Key, out var now) && ReferenceEquals(now, l.Value));
 }
 
 /// <summary>Writes in-memory locks to the log. No client waits for it.</summary>
-internal sealed class LockTransfer(IReadOnlyList<KeyValuePair<ByteString, LockRecord>> locks) : RegionRequest(new Context(), TimeSpan.MaxValue)
+internal sealed class LockTransfer(IReadOnlyList<KeyValuePair<ByteString, LockRecord>> locks)
+    : RegionRequest(new Context(), TimeSpan.MaxValue)
 {
     public IReadOnlyList<KeyValuePair<ByteString, LockRecord>> Locks => locks;
 

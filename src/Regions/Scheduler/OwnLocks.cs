@@ -5,8 +5,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The locks in the region's rows that the leader has written in its current term. Most commits find their locks here, without a read. Once the
-/// leader knows that the region has no other locks, all other keys are known to be unlocked.
+/// The locks in the region's rows that the leader has written in its current term. Most commits find their locks here, without a read. Once
+/// the leader knows that the region has no other locks, all other keys are known to be unlocked.
 /// </summary>
 internal sealed class OwnLocks
 {
@@ -25,7 +25,9 @@ internal sealed class OwnLocks
         _isComplete = false;
     }
 
-    /// <summary>Takes over the locks that a step writes or deletes. The step is certain to be applied, and its keys are still latched.</summary>
+    /// <summary>
+    /// Takes over the locks that a step writes or deletes. The step is certain to be applied, and its keys are still latched.
+    /// </summary>
     public void Record(LatchedStep.Write written)
     {
         foreach (var key in written.Unlocked)
@@ -42,7 +44,8 @@ internal sealed class OwnLocks
     public void Compare(int? inRows)
     {
         Invariant.Check(
-            !_isComplete || inRows is null || inRows == _locks.Count, $"the region has {inRows} locks, but the leader knows {_locks.Count}");
+            !_isComplete || inRows is null || inRows == _locks.Count,
+            $"the region has {inRows} locks, but the leader knows {_locks.Count}");
         _isComplete |= inRows == _locks.Count;
     }
 

@@ -4,8 +4,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Lets requests of pessimistic transactions wait for locks. A waiting request holds no latch. When the lock is released, the oldest transaction
-/// decides again; if it leaves the key unlocked, the next one does. The deadlock detector is told of waits as long as they last.
+/// Lets requests of pessimistic transactions wait for locks. A waiting request holds no latch. When the lock is released, the oldest
+/// transaction decides again; if it leaves the key unlocked, the next one does. The deadlock detector is told of waits as long as
+/// they last.
 /// </summary>
 internal sealed partial class TxnScheduler
 {
@@ -16,8 +17,8 @@ internal sealed partial class TxnScheduler
     private int _ticksSinceWaitsReported;
 
     /// <summary>
-    /// Keys that a client was told to request again, with the number of ticks after which the next request is woken, because the client may not come
-    /// back.
+    /// Keys that a client was told to request again, with the number of ticks after which the next request is woken, because the client may
+    /// not come back.
     /// </summary>
     private readonly Dictionary<ByteString, int> _awaitingRetry = [];
 
@@ -106,7 +107,9 @@ internal sealed partial class TxnScheduler
         Out.LockWaits.AddRange(_lockWaits.All);
     }
 
-    /// <summary>Ends the waits of a transaction for a key, because the deadlock detector has found that the transaction waits for itself.</summary>
+    /// <summary>
+    /// Ends the waits of a transaction for a key, because the deadlock detector has found that the transaction waits for itself.
+    /// </summary>
     public void DeadlockFound(ulong startTs, ByteString key, Deadlock deadlock)
     {
         foreach (var wait in _lockWaits.All.Where(w => w.StartTs == startTs && w.Key.Equals(key)).ToList())
@@ -141,8 +144,8 @@ internal sealed partial class TxnScheduler
     }
 
     /// <summary>
-    /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait goes on must not leave with it: the detector
-    /// would take the wait for a new one.
+    /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait goes on must not leave with it:
+    /// the detector would take the wait for a new one.
     /// </summary>
     private void ReportEnd(LockWait wait)
     {

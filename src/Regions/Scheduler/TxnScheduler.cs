@@ -12,12 +12,13 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Runs the requests of one region that read, decide and write. Each step latches its keys, reads them at a read index, decides on a reader's
-/// thread, proposes its writes in the term in which the keys were read, and releases the latches when the entry is committed. Meanwhile all other
-/// writes to these keys wait. A write between the read and the proposal would be overwritten by a decision that never saw it.
+/// Runs the requests of one region that read, decide and write. Each step latches its keys, reads them at a read index, decides on a
+/// reader's thread, proposes its writes in the term in which the keys were read, and releases the latches when the entry is committed.
+/// Meanwhile all other writes to these keys wait. A write between the read and the proposal would be overwritten by a decision that never
+/// saw it.
 /// <para>
-/// The scheduler also keeps what only a leader knows: locks in memory, waits for locks, and the timestamps of reads. Like <see cref="Peer"/>, it is
-/// pure and deterministic. Not thread-safe.
+/// The scheduler also keeps what only a leader knows: locks in memory, waits for locks, and the timestamps of reads. Like
+/// <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
 internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config)
@@ -95,7 +96,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         region.Read(request);
     }
 
-    /// <summary>Returns the task to decide a request on a snapshot that is taken now. Its keys are latched and its read index is applied.</summary>
+    /// <summary>
+    /// Returns the task to decide a request on a snapshot that is taken now. Its keys are latched and its read index is applied.
+    /// </summary>
     public DecisionTask Prepare(LatchedRequest request)
     {
         request.MemoryLocks = _memoryLocks.In(region.Term);
@@ -189,7 +192,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
         PendingBytes += write.Bytes;
         region.Write(request, write);
-        // The versions below the safe point may be gone before this peer hears that the entry is applied, so it holds for all reads from now on.
+        // The versions below the safe point may be gone before this peer hears that the entry is applied, so it holds for all reads from
+        // now on.
         _safePoint.Raise(write.GcSafePoint);
         if (write.AsyncCommitTs != 0)
             _timestamps.Add(request, write.AsyncCommitTs);
@@ -197,11 +201,12 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     /// <returns>False if the step has to be proposed.</returns>
     private bool KeepInMemory(LatchedStep.Write write) =>
-        write.Pessimistic.Count > 0 && !region.IsSplitting && !region.IsTransferring && _memoryLocks.TryTake(write.Pessimistic, region.Term);
+        write.Pessimistic.Count > 0 && !region.IsSplitting && !region.IsTransferring
+        && _memoryLocks.TryTake(write.Pessimistic, region.Term);
 
     /// <summary>
-    /// Returns whether a blind write, or the current step of a request, may end when its entry is committed, before it is applied. If it replaces
-    /// locks in memory, those locks have to stay until then.
+    /// Returns whether a blind write, or the current step of a request, may end when its entry is committed, before it is applied. If it
+    /// replaces locks in memory, those locks have to stay until then.
     /// </summary>
     public bool MayEndEarly(RegionRequest request) => request switch
     {
@@ -210,7 +215,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         _ => false,
     };
 
-    private static bool ChangesLocks(WriteRequest write) => write.Mutations.Any(m => (m.Put?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
+    private static bool ChangesLocks(WriteRequest write) =>
+        write.Mutations.Any(m => (m.Put?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
 
     /// <summary>
     /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request goes on with its next step or is answered.
@@ -268,8 +274,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them at once, because whatever comes
-    /// later is proposed after it.
+    /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them at once, because whatever
+    /// comes later is proposed after it.
     /// </summary>
     private void OnLatchesAcquired(List<RegionRequest> ready)
     {
@@ -289,8 +295,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Makes a blind write wait if one of its keys or ranges is latched. The write then queues for all of them, also for free ones. Otherwise a later
-    /// request could latch a free key, decide on a value from before the write, and be proposed after it.
+    /// Makes a blind write wait if one of its keys or ranges is latched. The write then queues for all of them, also for free ones.
+    /// Otherwise a later request could latch a free key, decide on a value from before the write, and be proposed after it.
     /// </summary>
     /// <returns>True if the write now waits. Then <see cref="IReplicatedRegion.Write(WriteRequest)"/>.</returns>
     public bool WaitsForLatch(WriteRequest write)
@@ -319,8 +325,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Forgets what only a leader knows. Removes and returns all requests that hold latches, or wait for latches or locks, and are in no log.
-    /// Requests that are in the log go on waiting for their entry. They lose their latches, because a follower accepts no writes anyway.
+    /// Forgets what only a leader knows. Removes and returns all requests that hold latches, or wait for latches or locks, and are in no
+    /// log. Requests that are in the log go on waiting for their entry. They lose their latches, because a follower accepts no
+    /// writes anyway.
     /// </summary>
     /// <param name="inLog">The requests whose proposals are in the log.</param>
     public List<RegionRequest> StepDown(IReadOnlySet<RegionRequest> inLog)
@@ -383,8 +390,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     // ---- locks
 
     /// <summary>
-    /// Proposes all in-memory locks as rows, because their loss can be foreseen: the leadership is to be transferred, or the region is to be split or merged. A
-    /// prewrite that misses its lock is refused if the key has been written since.
+    /// Proposes all in-memory locks as rows, because their loss can be foreseen: the leadership is to be transferred, or the region is to
+    /// be split or merged. A prewrite that misses its lock is refused if the key has been written since.
     /// </summary>
     public void ProposeMemoryLocks() => Propose(_memoryLocks.In(region.Term));
 
@@ -427,8 +434,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Forgets locks that a blind write has changed. Deleting a range deletes its locks too, without regard to transactions. In API mode v1 a raw
-    /// write may change the lock column family.
+    /// Forgets locks that a blind write has changed. Deleting a range deletes its locks too, without regard to transactions. In API mode v1
+    /// a raw write may change the lock column family.
     /// </summary>
     public void Written(WriteRequest write)
     {
@@ -444,8 +451,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Notes that another region was merged into this one. Its locks, and the timestamps at which its keys were read, are not known here. Timestamps
-    /// that were requested before must not be passed to <see cref="TimestampIssued"/>: later reads of the other region may be above them.
+    /// Notes that another region was merged into this one. Its locks, and the timestamps at which its keys were read, are not known here.
+    /// Timestamps that were requested before must not be passed to <see cref="TimestampIssued"/>: later reads of the other region may be
+    /// above them.
     /// </summary>
     public void Merged()
     {

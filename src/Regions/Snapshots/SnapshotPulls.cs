@@ -4,10 +4,10 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the region's staging folders and a new
-/// receiver first deletes them. A receiver whose peer has stopped is stopped as well. Until then, pulls by the peer's next incarnation fail, and the
-/// leader offers the snapshot again. Pulls beyond the limit wait in a queue, because a leader offers a refused snapshot again only after
-/// the chunk timeout. Single-threaded, deterministic.
+/// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the region's staging folders
+/// and a new receiver first deletes them. A receiver whose peer has stopped is stopped as well. Until then, pulls by the peer's next
+/// incarnation fail, and the leader offers the snapshot again. Pulls beyond the limit wait in a queue, because a leader offers a refused
+/// snapshot again only after the chunk timeout. Single-threaded, deterministic.
 /// </summary>
 /// <param name="patience">How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.</param>
 /// <param name="start">Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.</param>
@@ -27,7 +27,8 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
     public void Pull(TPeer peer, RaftMessage announcement, TimeSpan now)
     {
         if (_byRegion.ContainsKey(announcement.RegionId))
-            fail(peer, new PeerMessage.SnapshotPullFailed(announcement, "an earlier transfer of a snapshot of the region has not ended yet"));
+            fail(peer,
+                new PeerMessage.SnapshotPullFailed(announcement, "an earlier transfer of a snapshot of the region has not ended yet"));
         else if (_byRegion.Count >= max)
             _waiting.Add((peer, announcement, now));
         else
@@ -52,8 +53,8 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             if (!pull.Receiver.Equals(receiver))
                 continue;
             _byRegion.Remove(regionId);
-            // The receiver may have stopped without reporting a failure, and the peer would wait forever. In all other cases the peer ignores this
-            // message.
+            // The receiver may have stopped without reporting a failure, and the peer would wait forever. In all other cases the peer
+            // ignores this message.
             fail(pull.Peer, new PeerMessage.SnapshotPullFailed(pull.Announcement, "the receiver has stopped"));
             StartWaiting(now);
             return true;
@@ -70,7 +71,8 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             if (now - since < patience)
                 Pull(peer, announcement, now);
             else
-                fail(peer, new PeerMessage.SnapshotPullFailed(announcement, "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"));
+                fail(peer, new PeerMessage.SnapshotPullFailed(
+                    announcement, "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"));
         }
     }
 }

@@ -1,7 +1,8 @@
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their chunks. Thread-safe.
+/// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their chunks.
+/// Thread-safe.
 /// </summary>
 internal sealed class SnapshotRate(SnapshotSettings settings)
 {
@@ -15,7 +16,8 @@ internal sealed class SnapshotRate(SnapshotSettings settings)
 
     /// <summary>Counts a chunk.</summary>
     /// <returns>
-    /// How long its snapshot has to pause. That is at most a quarter of the chunk timeout: exceeding the rate is better than never finishing.
+    /// How long its snapshot has to pause. That is at most a quarter of the chunk timeout: exceeding the rate is better than
+    /// never finishing.
     /// </returns>
     public TimeSpan Add(int bytes, TimeSpan now)
     {

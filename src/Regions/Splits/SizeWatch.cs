@@ -15,13 +15,15 @@ internal enum Measurement
 }
 
 /// <summary>
-/// Follows the size of a region that this store leads, and decides when to measure the region. Between two measurements it adds the size of all written
-/// rows. Overwritten rows then count twice, so the region can be smaller than this size, but not larger, apart from the error of the last estimate.
-/// The region is searched for split keys only if this size is above a limit. Has no clock and reads nothing.
+/// Follows the size of a region that this store leads, and decides when to measure the region. Between two measurements it adds the size of
+/// all written rows. Overwritten rows then count twice, so the region can be smaller than this size, but not larger, apart from the error
+/// of the last estimate. The region is searched for split keys only if this size is above a limit. Has no clock and reads nothing.
 /// </summary>
 internal sealed class SizeWatch(SplitSettings settings)
 {
-    /// <summary>After a search that has found the region small enough, it has to grow by this part of the split size before the next one.</summary>
+    /// <summary>
+    /// After a search that has found the region small enough, it has to grow by this part of the split size before the next one.
+    /// </summary>
     private const int SearchesPerSize = 4;
 
     /// <summary>Deletions make a region smaller, which only a new estimate can show.</summary>

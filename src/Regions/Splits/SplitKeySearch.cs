@@ -7,8 +7,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Splits;
 
 /// <summary>
-/// Finds the keys that divide a region into parts of about half the split size, by reading all of its rows once. All versions of a transactional key
-/// stay in one part.
+/// Finds the keys that divide a region into parts of about half the split size, by reading all of its rows once. All versions of a
+/// transactional key stay in one part.
 /// </summary>
 internal static class SplitKeySearch
 {
@@ -20,7 +20,8 @@ internal static class SplitKeySearch
     /// <param name="isTransactional">Returns whether a region key with this first byte is transactional. Otherwise it is raw.</param>
     public static RegionMeasured Run(IDataSnapshot snapshot, Region region, SplitSettings settings, Func<byte, bool> isTransactional)
     {
-        // A row counts as at least the size that rows have if both limits are reached together. So one number is enough to find equal parts.
+        // A row counts as at least the size that rows have if both limits are reached together. So one number is enough to find
+        // equal parts.
         var minRowBytes = Math.Max(1, settings.Bytes / settings.Rows);
         var partWeight = Math.Max(1, settings.Bytes / 2);
         var candidates = new List<(ByteString Key, long Weight)>();
@@ -51,7 +52,8 @@ internal static class SplitKeySearch
         }
 
         var isTooLarge = size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
-        return new RegionMeasured(region.RegionEpoch.Version, size, IsExact: true, isTooLarge ? Choose(candidates, weight, partWeight) : []);
+        return new RegionMeasured(
+            region.RegionEpoch.Version, size, IsExact: true, isTooLarge ? Choose(candidates, weight, partWeight) : []);
     }
 
     private static List<ByteString> Choose(List<(ByteString Key, long Weight)> candidates, long weight, long partWeight)
@@ -62,7 +64,8 @@ internal static class SplitKeySearch
         for (var part = 1; part < parts && next < candidates.Count; part++)
         {
             var wanted = weight / parts * part;
-            while (next + 1 < candidates.Count && Math.Abs(candidates[next + 1].Weight - wanted) <= Math.Abs(candidates[next].Weight - wanted))
+            while (next + 1 < candidates.Count
+                && Math.Abs(candidates[next + 1].Weight - wanted) <= Math.Abs(candidates[next].Weight - wanted))
                 next++;
             keys.Add(candidates[next++].Key);
         }

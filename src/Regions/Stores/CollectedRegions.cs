@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Decides in which of the regions led by this store the garbage collector has to look for old versions: only in those that may have any. Not
-/// durable: a store that becomes leader of a region looks through it once. Does no I/O; not thread-safe.
+/// Decides in which of the regions led by this store the garbage collector has to look for old versions: only in those that may have any.
+/// Not durable: a store that becomes leader of a region looks through it once. Does no I/O; not thread-safe.
 /// </summary>
 internal sealed class CollectedRegions
 {
@@ -16,7 +16,9 @@ internal sealed class CollectedRegions
     /// <summary>The number of regions that <see cref="Next"/> has not returned yet.</summary>
     public int Due => _due.Count;
 
-    /// <summary>Starts a new run over the regions that the store leads now. Does nothing while regions of the last run are still due.</summary>
+    /// <summary>
+    /// Starts a new run over the regions that the store leads now. Does nothing while regions of the last run are still due.
+    /// </summary>
     public void Begin(IReadOnlyCollection<ulong> led, ulong safePoint)
     {
         if (_due.Count > 0)

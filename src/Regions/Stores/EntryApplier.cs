@@ -9,9 +9,9 @@ using ReadState = TiKvActors.Protocol.Kvrpcpb.ReadState;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers them are always in the same
-/// batch. There are two open batches: one for entries that a client or peer waits for, and one in which followers' entries gather for longer. Not
-/// thread-safe; a write may wait for the disk.
+/// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers them are always in
+/// the same batch. There are two open batches: one for entries that a client or peer waits for, and one in which followers' entries gather
+/// for longer. Not thread-safe; a write may wait for the disk.
 /// </summary>
 /// <param name="tell">Sends <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/> to the peer.</param>
 /// <param name="flushLater">
@@ -19,7 +19,8 @@ namespace TiKvActors.Regions.Stores;
 /// </param>
 /// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the gather time.</param>
 internal sealed class EntryApplier<TPeer>(
-    IDataEngine engine, int batchBytes, Action<TPeer, object> tell, Action flushLater, Action flushGathered, IRegionEvents events) : IDisposable
+    IDataEngine engine, int batchBytes, Action<TPeer, object> tell, Action flushLater, Action flushGathered, IRegionEvents events)
+    : IDisposable
 {
     private sealed class OpenBatch(IDataEngine engine)
     {
@@ -110,8 +111,8 @@ internal sealed class EntryApplier<TPeer>(
         }
         catch (Exception e)
         {
-            // Only this region is damaged. Write the other regions' rows, and this region's earlier rows with the applied index that covers them.
-            // Clear the batch afterwards, because its caches still contain what was rolled back.
+            // Only this region is damaged. Write the other regions' rows, and this region's earlier rows with the applied index that covers
+            // them. Clear the batch afterwards, because its caches still contain what was rolled back.
             batch.Rows.Writes.RollbackToSavePoint();
             region.Applier.RollBack();
             if (region.Batch is not null)
@@ -132,8 +133,8 @@ internal sealed class EntryApplier<TPeer>(
     }
 
     /// <summary>
-    /// Returns the region's safe timestamp and applied index: nothing more is committed at or below that timestamp, except by entries up to that
-    /// index. The caller guarantees the same for <paramref name="bound"/>, apart from transactions that already hold locks.
+    /// Returns the region's safe timestamp and applied index: nothing more is committed at or below that timestamp, except by entries up to
+    /// that index. The caller guarantees the same for <paramref name="bound"/>, apart from transactions that already hold locks.
     /// </summary>
     /// <returns>Null if the region's locks are not known, or the region applies nothing any more.</returns>
     public ReadState? Resolve(ulong regionId, ulong bound)
@@ -145,7 +146,8 @@ internal sealed class EntryApplier<TPeer>(
         if (region.Applier.Locks is not { HasForeignRows: false } locks)
             return null;
         // A flashback commits without locks.
-        var oldest = region.Applier.Region is { IsInFlashback: true, FlashbackStartTs: var start } ? Math.Min(locks.Oldest, start) : locks.Oldest;
+        var oldest =
+            region.Applier.Region is { IsInFlashback: true, FlashbackStartTs: var start } ? Math.Min(locks.Oldest, start) : locks.Oldest;
         return new ReadState { AppliedIndex = region.Applier.AppliedIndex, SafeTs = Math.Min(bound, oldest - 1) };
     }
 
@@ -212,7 +214,8 @@ internal sealed class EntryApplier<TPeer>(
             engine.FailPoints.Hit(StoreFailPoints.BeforeApplierWrite);
             engine.Write(batch.Rows.Writes);
             engine.FailPoints.Hit(StoreFailPoints.ApplierWritten);
-            // Sync a split before its new peers start. They sync their own Raft state, and a power loss must not keep that state but lose the region.
+            // Sync a split before its new peers start. They sync their own Raft state, and a power loss must not keep that state but lose
+            // the region.
             if (batch.Regions.Any(r => r.Effects.Any(e => e is ApplyEffect.Split { Created.Count: > 0 })))
                 engine.Sync();
             foreach (var region in batch.Regions)

@@ -6,9 +6,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Finds the regions in which garbage collection doesn't have to look for old locks. If a region's safe timestamp has passed the safe point, no
-/// transaction commits below the safe point any more, whichever peer leads. The safe timestamp advances without waking the region. It ignores locks
-/// that write nothing, so those are searched for in this store's rows.
+/// Finds the regions in which garbage collection doesn't have to look for old locks. If a region's safe timestamp has passed the safe
+/// point, no transaction commits below the safe point any more, whichever peer leads. The safe timestamp advances without waking the
+/// region. It ignores locks that write nothing, so those are searched for in this store's rows.
 /// </summary>
 internal static class LocklessRanges
 {

@@ -1,7 +1,8 @@
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// The current time according to PD: the time that PD last reported, plus the time since. This machine's own clock may be wrong. Thread-safe.
+/// The current time according to PD: the time that PD last reported, plus the time since. This machine's own clock may be wrong.
+/// Thread-safe.
 /// </summary>
 internal sealed class PdTime(MonotonicClock clock)
 {

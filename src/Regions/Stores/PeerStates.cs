@@ -12,10 +12,13 @@ internal sealed record StoreStates(
     IReadOnlyList<PeerStart> Peers, IReadOnlyDictionary<ulong, Region> Tombstones, IReadOnlyDictionary<ulong, ulong> Merged);
 
 /// <summary>The state of a region that is on disk after the region's peer has failed.</summary>
-/// <param name="Start">The state from which the peer restarts. Null for an uninitialised peer, and for one whose destruction is complete.</param>
+/// <param name="Start">
+/// The state from which the peer restarts. Null for an uninitialised peer, and for one whose destruction is complete.
+/// </param>
 /// <param name="Unstarted">See <see cref="PeerStates.FindUnstarted"/>.</param>
 /// <param name="Merged">
-/// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's peer failed at that moment.
+/// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's peer failed at
+/// that moment.
 /// </param>
 internal sealed record FailedPeerState(
     ulong RegionId, PeerStart? Start, Region? Tombstone, IReadOnlyList<PeerStart> Unstarted, params IReadOnlyList<RegionLocalState> Merged);
@@ -24,8 +27,8 @@ internal sealed record FailedPeerState(
 internal static class PeerStates
 {
     /// <summary>
-    /// Reads the states of all regions when the store is opened, except that of the meta group, which doesn't belong to the store. Deletes staged
-    /// snapshots, unless their installation was interrupted and has to be continued.
+    /// Reads the states of all regions when the store is opened, except that of the meta group, which doesn't belong to the store. Deletes
+    /// staged snapshots, unless their installation was interrupted and has to be continued.
     /// </summary>
     public static StoreStates ReadAll(IDataEngine engine, ulong storeId)
     {
@@ -53,9 +56,9 @@ internal static class PeerStates
         [.. engine.ReadRegionStates().Where(s => s.State != PeerState.Tombstone && s.Region.Id != MetaRegion.Id).Select(s => s.Region)];
 
     /// <summary>
-    /// Writes the initial state of a region's first peer. A store does this for the first region, and for an empty one that replaces lost data. The
-    /// region state is written and synced together with the applied index. It remains as a tombstone even if the peer is removed later, and so shows
-    /// that the initial state was written.
+    /// Writes the initial state of a region's first peer. A store does this for the first region, and for an empty one that replaces lost
+    /// data. The region state is written and synced together with the applied index. It remains as a tombstone even if the peer is removed
+    /// later, and so shows that the initial state was written.
     /// </summary>
     /// <returns>The start of the peer; null if the initial state was already written.</returns>
     public static PeerStart? WriteFirst(IDataEngine engine, Region region, MetaPeer self)
@@ -87,8 +90,8 @@ internal static class PeerStates
     /// <param name="known">Regions that have a peer, or will have one again.</param>
     public static FailedPeerState ReadFailedPeer(IDataEngine engine, ulong storeId, ulong regionId, IReadOnlySet<ulong> known)
     {
-        // Sync first. The peer will write to its journal, or reset it, based on what is read here. Some of that may not be synced yet: a split that
-        // the appliers could not sync (see EntryApplier), or rows or the record of an installation that failed before its sync.
+        // Sync first. The peer will write to its journal, or reset it, based on what is read here. Some of that may not be synced yet: a
+        // split that the appliers could not sync (see EntryApplier), or rows or the record of an installation that failed before its sync.
         engine.Sync();
         var state = engine.ReadRegionState(regionId);
         var start = state is null ? null : StartOf(engine, storeId, state);
@@ -102,7 +105,8 @@ internal static class PeerStates
         [.. engine.ReadRegionStates().Where(s => RegionState.IsMerged(s) && s.MergeState.Target.Id == regionId)];
 
     /// <summary>
-    /// Returns regions that a split has created here, but whose peers were never started, because the parent region's peer failed at that moment.
+    /// Returns regions that a split has created here, but whose peers were never started, because the parent region's peer failed at
+    /// that moment.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
     public static IReadOnlyList<PeerStart> FindUnstarted(IDataEngine engine, ulong storeId, IReadOnlySet<ulong> known) =>

@@ -4,15 +4,17 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Advances the safe timestamps of the regions led by a store. It works in rounds, with one message per store for all regions. In each round PD
-/// issues a timestamp T. From then on the leaders here commit only above T, except for transactions that already hold locks. So nothing at or below
-/// min(T, oldest lock - 1) is committed after the last applied entry A. Meanwhile the other stores confirm that their peers still follow these
-/// leaders. A leader that is elected later gets a later timestamp from PD, and commits above T as well. Once a majority has confirmed, A and its safe
-/// timestamp stay valid forever, and the other stores get them with the next round. Rounds run only while reads need safe timestamps, here or on a
-/// store whose regions are led here. Single-threaded, deterministic.
+/// Advances the safe timestamps of the regions led by a store. It works in rounds, with one message per store for all regions. In each
+/// round PD issues a timestamp T. From then on the leaders here commit only above T, except for transactions that already hold locks. So
+/// nothing at or below min(T, oldest lock - 1) is committed after the last applied entry A. Meanwhile the other stores confirm that their
+/// peers still follow these leaders. A leader that is elected later gets a later timestamp from PD, and commits above T as well. Once a
+/// majority has confirmed, A and its safe timestamp stay valid forever, and the other stores get them with the next round. Rounds run only
+/// while reads need safe timestamps, here or on a store whose regions are led here. Single-threaded, deterministic.
 /// </summary>
 /// <param name="keepFor">How long rounds continue after the last request for a safe timestamp.</param>
-/// <param name="want">Tells another store that safe timestamps are needed here. The other store then calls <see cref="NoteDemand"/>.</param>
+/// <param name="want">
+/// Tells another store that safe timestamps are needed here. The other store then calls <see cref="NoteDemand"/>.
+/// </param>
 /// <param name="resolve">Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>.</param>
 /// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
 internal sealed class SafeTimestamps(
@@ -127,8 +129,8 @@ internal sealed class SafeTimestamps(
     }
 
     /// <summary>
-    /// Answers another store's question about its leaders. The request also contains the safe timestamps that the other store has found for their
-    /// regions.
+    /// Answers another store's question about its leaders. The request also contains the safe timestamps that the other store has found for
+    /// their regions.
     /// </summary>
     public CheckLeaderResponse Answer(CheckLeaderRequest request)
     {

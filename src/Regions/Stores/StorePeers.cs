@@ -6,8 +6,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// The operations that <see cref="StorePeers{TPeer}"/> leaves to the store. They never call back directly. Results arrive later, through the method
-/// named with each operation.
+/// The operations that <see cref="StorePeers{TPeer}"/> leaves to the store. They never call back directly. Results arrive later, through
+/// the method named with each operation.
 /// </summary>
 /// <typeparam name="TPeer">A handle for one incarnation of a peer.</typeparam>
 internal interface IStoreHost<TPeer>
@@ -25,19 +25,21 @@ internal interface IStoreHost<TPeer>
     void Deliver(TPeer peer, RaftMessage message);
 
     /// <summary>
-    /// Unregisters a region from its applier. <see cref="StorePeers{TPeer}.Unregistered"/> is called when the applier has written or dropped
-    /// everything it had of the region.
+    /// Unregisters a region from its applier. <see cref="StorePeers{TPeer}.Unregistered"/> is called when the applier has written or
+    /// dropped everything it had of the region.
     /// </summary>
     void UnregisterApplier(ulong regionId);
 
     /// <summary>
-    /// Runs <see cref="PeerStates.ReadFailedPeer"/> on a thread that may read the disk. <see cref="StorePeers{TPeer}.StateRead"/> is called with the
-    /// result. If reading fails, the store fails.
+    /// Runs <see cref="PeerStates.ReadFailedPeer"/> on a thread that may read the disk. <see cref="StorePeers{TPeer}.StateRead"/> is called
+    /// with the result. If reading fails, the store fails.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
     void ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known);
 
-    /// <summary>Calls <see cref="StorePeers{TPeer}.Restart"/> after the back-off. A later call for the same region replaces an earlier one.</summary>
+    /// <summary>
+    /// Calls <see cref="StorePeers{TPeer}.Restart"/> after the back-off. A later call for the same region replaces an earlier one.
+    /// </summary>
     void RestartLater(PeerStart start, TimeSpan backoff);
 
     /// <summary>Sends <see cref="PeerMessage.MergedAway"/> to the peer.</summary>
@@ -48,8 +50,9 @@ internal interface IStoreHost<TPeer>
 }
 
 /// <summary>
-/// Tracks the peers of a store, and decides when they start and restart. Peers are found on disk, or created by the bootstrap, by splits and by
-/// messages. They are restarted after failures, and end with a tombstone. Single-threaded, deterministic: the host carries out the decisions.
+/// Tracks the peers of a store, and decides when they start and restart. Peers are found on disk, or created by the bootstrap, by splits
+/// and by messages. They are restarted after failures, and end with a tombstone. Single-threaded, deterministic:
+/// the host carries out the decisions.
 /// </summary>
 internal sealed class StorePeers<TPeer>(
     IStoreHost<TPeer> host, IDataEngine engine, RegionRanges ranges, StoreSettings settings, ulong storeId)
@@ -100,8 +103,9 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Reserves the first region and its range before its initial state is written. Other stores may already have started the region, or even split
-    /// it, and send messages for peers here. Until the first region's own peer has started, these messages must not create a peer in its range.
+    /// Reserves the first region and its range before its initial state is written. Other stores may already have started the region, or
+    /// even split it, and send messages for peers here. Until the first region's own peer has started, these messages must not create a
+    /// peer in its range.
     /// </summary>
     /// <returns>False if such a message has already created a peer. That peer gets its data from the other stores.</returns>
     public bool ExpectFirst(Region region) =>
@@ -159,8 +163,8 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Starts the peers of the new regions after a split was applied here. If a message has already created a peer for one of them, that peer is
-    /// replaced.
+    /// Starts the peers of the new regions after a split was applied here. If a message has already created a peer for one of them, that
+    /// peer is replaced.
     /// </summary>
     public void StartCreated(IReadOnlyList<Region> regions, bool campaign)
     {
@@ -196,7 +200,8 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Answers a peer whose region was merged here. No peer of the region may be left that could answer. A former member learns that it was removed.
+    /// Answers a peer whose region was merged here. No peer of the region may be left that could answer. A former member learns that it
+    /// was removed.
     /// </summary>
     private void AnswerForMerged(RaftMessage message, ulong preparedAt)
     {
@@ -218,7 +223,9 @@ internal sealed class StorePeers<TPeer>(
         host.Send(answer);
     }
 
-    /// <summary>Returns whether the message is for a peer that this store has yet to create, and not for one that is starting or was removed.</summary>
+    /// <summary>
+    /// Returns whether the message is for a peer that this store has yet to create, and not for one that is starting or was removed.
+    /// </summary>
     private bool IsForFuturePeer(RaftMessage message)
     {
         if (_expected.Contains(message.RegionId) || message.IsTombstone || message.ToPeer?.StoreId != storeId)
@@ -231,7 +238,9 @@ internal sealed class StorePeers<TPeer>(
         return !wasRemoved;
     }
 
-    /// <summary>Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to wait for its range.</summary>
+    /// <summary>
+    /// Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to wait for its range.
+    /// </summary>
     private void KeepLeaderAwake(RaftMessage request) => host.Send(new RaftMessage
     {
         RegionId = request.RegionId,
@@ -302,11 +311,12 @@ internal sealed class StorePeers<TPeer>(
         var parts = read.Unstarted
             .Where(p => !_peers.ContainsKey(p.RegionId) && !_expected.Contains(p.RegionId) && !_tombstones.ContainsKey(p.RegionId))
             .ToDictionary(p => p.RegionId);
-        // First reduce the parent's range to what the split left to it; then the new regions can take theirs. New regions of another parent still
-        // overlap that parent's range. They wait until it reports its split, or its own failure is handled.
+        // First reduce the parent's range to what the split left to it; then the new regions can take theirs. New regions of another parent
+        // still overlap that parent's range. They wait until it reports its split, or its own failure is handled.
         // Regions that were merged into the parent pass their ranges on in the same step.
         var changed = parts.Count + read.Merged.Count > 0;
-        var parent = changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State) ? read.Start?.State?.Region : null;
+        var parent =
+            changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State) ? read.Start?.State?.Region : null;
         var merged = parent is null ? [] : read.Merged.Select(m => m.Region.Id);
         foreach (var part in ranges.OwnIfFree(parent, parts.Values.Select(p => p.State!.Region), merged))
         {
@@ -332,8 +342,8 @@ internal sealed class StorePeers<TPeer>(
         }
         else
         {
-            // The peer was uninitialised, and is created again by the next message. Cancel its reservation: no peer would install the snapshot that
-            // it was pulling.
+            // The peer was uninitialised, and is created again by the next message. Cancel its reservation: no peer would install the
+            // snapshot that it was pulling.
             ranges.CancelReservation(read.RegionId);
         }
     }

@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Counts what is waiting in the mailboxes between a store's actors. The mailboxes themselves refuse nothing; they are bounded by the limits of their
-/// senders. These counters show whether the limits hold.
+/// Counts what is waiting in the mailboxes between a store's actors. The mailboxes themselves refuse nothing; they are bounded by the
+/// limits of their senders. These counters show whether the limits hold.
 /// </summary>
 internal sealed class StoreQueues
 {
@@ -10,7 +10,8 @@ internal sealed class StoreQueues
     public QueueLength Applying { get; } = new();
 
     /// <summary>
-    /// Reads, and the reads of writes that depend on them, that wait for a reader. Limited by the number of requests that the gateway admits.
+    /// Reads, and the reads of writes that depend on them, that wait for a reader. Limited by the number of requests that the
+    /// gateway admits.
     /// </summary>
     public QueueLength Reading { get; } = new();
 

@@ -21,8 +21,8 @@ public sealed partial class DataEngine
     public long FileBytes => ColumnFamilies.Physical.Sum(FileBytesOf);
 
     /// <summary>
-    /// Estimates the size of the rows in [start, end). An empty end means no upper bound. A small range is counted exactly. For a larger one, the
-    /// number of rows follows from the size of its first rows.
+    /// Estimates the size of the rows in [start, end). An empty end means no upper bound. A small range is counted exactly. For a larger
+    /// one, the number of rows follows from the size of its first rows.
     /// </summary>
     public RangeSize EstimateSize(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
@@ -57,8 +57,8 @@ public sealed partial class DataEngine
     }
 
     /// <summary>
-    /// Returns by how much rows grow when they are read from the table files, on average. RocksDB has to look at all files for that, so the result is
-    /// kept until their size has doubled or halved.
+    /// Returns by how much rows grow when they are read from the table files, on average. RocksDB has to look at all files for that, so the
+    /// result is kept until their size has doubled or halved.
     /// </summary>
     private double ExpansionOf(ColumnFamily family)
     {

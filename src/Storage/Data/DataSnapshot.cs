@@ -49,7 +49,9 @@ public sealed class DataSnapshot : IDataSnapshot
     }
 
     /// <summary>Opens a cursor over the keys in [start, end). An empty end means no upper bound.</summary>
-    /// <param name="fillCache">False for large reads, such as a region's snapshot, which would push frequently used blocks out of the cache.</param>
+    /// <param name="fillCache">
+    /// False for large reads, such as a region's snapshot, which would push frequently used blocks out of the cache.
+    /// </param>
     public RangeCursor OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache = true)
     {
         ObjectDisposedException.ThrowIf(_disposed != 0, this);

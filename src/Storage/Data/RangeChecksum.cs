@@ -10,7 +10,8 @@ public record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBy
 {
     /// <summary>CRC-64/XZ: ECMA-182's polynomial, reflected.</summary>
     private static readonly Crc64ParameterSet _crc64 =
-        Crc64ParameterSet.Create(polynomial: 0x42F0E1EBA9EA3693, initialValue: ulong.MaxValue, finalXorValue: ulong.MaxValue, reflectValues: true);
+        Crc64ParameterSet.Create(
+            polynomial: 0x42F0E1EBA9EA3693, initialValue: ulong.MaxValue, finalXorValue: ulong.MaxValue, reflectValues: true);
 
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {

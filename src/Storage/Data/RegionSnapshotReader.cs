@@ -40,7 +40,8 @@ public sealed class RegionSnapshotReader : IRegionSnapshotReader
         {
             State = _snapshot.ReadRegionState(regionId) is { State: PeerState.Normal } state
                 ? state
-                : throw new InvalidOperationException($"cannot take a snapshot: region {regionId} has no peer in state Normal on this store");
+                : throw new InvalidOperationException(
+                    $"cannot take a snapshot: region {regionId} has no peer in state Normal on this store");
             ApplyState = _snapshot.ReadApplyState(regionId)
                 ?? throw new CorruptionException(file, Keys.ApplyState(regionId), "a region in state Normal has no apply state");
         }

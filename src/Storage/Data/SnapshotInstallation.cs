@@ -13,8 +13,8 @@ namespace TiKvActors.Storage.Data;
 /// Finish   delete the rows in the new range; ingest the staged files; in one batch: state Normal and applied index; then sync;
 ///          delete the staged files
 /// </code>
-/// If the store crashes in between, the region is in state Applying when it restarts: reset the journal and call <see cref="Finish"/> again.
-/// Both calls block on the disk, so run them on a suitable thread.
+/// If the store crashes in between, the region is in state Applying when it restarts: reset the journal and call <see cref="Finish"/>
+/// again. Both calls block on the disk, so run them on a suitable thread.
 /// </summary>
 public static class SnapshotInstallation
 {
@@ -69,8 +69,8 @@ public static class SnapshotInstallation
     }
 
     /// <summary>
-    /// Deletes the region's range in the column families that have rows there. Usually none has. RocksDB would have to flush a needless deletion before
-    /// the ingestion, and then merge the ingested file with it.
+    /// Deletes the region's range in the column families that have rows there. Usually none has. RocksDB would have to flush a needless
+    /// deletion before the ingestion, and then merge the ingested file with it.
     /// </summary>
     private static void DeleteRows(IDataEngine engine, Protocol.Metapb.Region region, IDataBatch batch)
     {

@@ -66,8 +66,8 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts everything from the first damage off each log of a directory, for RocksDB's point-in-time recovery; the cuts are durable. RocksDB
-    /// must not see the damage itself: it skips zeros, and it never returns from some garbage (<see cref="HangsRocksDb"/>).
+    /// Cuts everything from the first damage off each log of a directory, for RocksDB's point-in-time recovery; the cuts are durable.
+    /// RocksDB must not see the damage itself: it skips zeros, and it never returns from some garbage (<see cref="HangsRocksDb"/>).
     /// </summary>
     /// <returns>The damage in the oldest log that had any; null if all logs were complete.</returns>
     public static LogDamage? CutAtDamage(string directory)
@@ -112,8 +112,8 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts off the zeros that a power failure leaves if a file has grown, but its last pages were not written. RocksDB accepts a last record that
-    /// is cut short, but refuses one that ends in these zeros.
+    /// Cuts off the zeros that a power failure leaves if a file has grown, but its last pages were not written. RocksDB accepts a last
+    /// record that is cut short, but refuses one that ends in these zeros.
     /// </summary>
     private static void CutZeroedEnd(string manifest)
     {
@@ -261,7 +261,8 @@ internal static class WriteAheadLog
     /// Returns true if the fragment has one of the types of recycled logs. In any other log, RocksDB 11.12 reads such a header again and
     /// again (<c>ReadPhysicalRecord</c> in db/log_reader.cc).
     /// </summary>
-    private static bool HangsRocksDb(byte[] bytes, long at) => bytes.Length - at >= HeaderBytes && bytes[at + 6] is (>= 5 and <= 8) or 11 or 131;
+    private static bool HangsRocksDb(byte[] bytes, long at) =>
+        bytes.Length - at >= HeaderBytes && bytes[at + 6] is (>= 5 and <= 8) or 11 or 131;
 
     private static uint Masked(uint crc) => BitOperations.RotateRight(crc, 15) + Mask;
 

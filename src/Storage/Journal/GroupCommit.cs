@@ -135,7 +135,8 @@ internal sealed class GroupCommit : IDisposable
             }
             catch (Exception e)
             {
-                Fail(new JournalFailedException($"a write to the journal failed, and it is unknown which of its events are on disk: {e.Message}", e));
+                Fail(new JournalFailedException(
+                    $"a write to the journal failed, and it is unknown which of its events are on disk: {e.Message}", e));
                 return;
             }
             if (!Finish(batch))

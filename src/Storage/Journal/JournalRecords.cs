@@ -189,7 +189,8 @@ internal static class JournalRecords
         {
             var length = Number();
             if (length > (ulong)_left.Length)
-                throw new CorruptionException(_file, _key, $"a text has {length} bytes, but only {_left.Length} bytes of the record are left");
+                throw new CorruptionException(
+                    _file, _key, $"a text has {length} bytes, but only {_left.Length} bytes of the record are left");
             var text = Encoding.UTF8.GetString(_left[..(int)length]);
             _left = _left[(int)length..];
             return text;

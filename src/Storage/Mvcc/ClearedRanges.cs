@@ -10,7 +10,9 @@ namespace TiKvActors.Storage.Mvcc;
 /// so its snapshot may lack some deletions at or below its own timestamp. The snapshot then still has the locks of these deletions, and
 /// scans also look for locks in the ranges that they skip.
 /// </remarks>
-/// <param name="minKeys">The minimum number of keys in a range. Passing fewer keys costs no more than looking up a range and seeking to its end.</param>
+/// <param name="minKeys">
+/// The minimum number of keys in a range. Passing fewer keys costs no more than looking up a range and seeking to its end.
+/// </param>
 public sealed class ClearedRanges(int minKeys = 64)
 {
     private const int MaxRanges = 64;
@@ -85,7 +87,9 @@ public sealed class ClearedRanges(int minKeys = 64)
         }
     }
 
-    /// <summary>Forgets all ranges, because the log entry at <paramref name="index"/> has added rows that were not written through this region.</summary>
+    /// <summary>
+    /// Forgets all ranges, because the log entry at <paramref name="index"/> has added rows that were not written through this region.
+    /// </summary>
     public void Clear(ulong index)
     {
         lock (_gate)
@@ -116,7 +120,8 @@ public sealed class ClearedRanges(int minKeys = 64)
 
     /// <summary>Finds the end of the cleared range that contains the key.</summary>
     /// <returns>
-    /// The exclusive end of the range in which no key has a value for readers at the timestamp; null if <paramref name="key"/> is in no such range.
+    /// The exclusive end of the range in which no key has a value for readers at the timestamp; null if <paramref name="key"/> is in no
+    /// such range.
     /// </returns>
     public byte[]? FindEnd(ReadOnlySpan<byte> key, ulong timestamp)
     {

@@ -6,8 +6,8 @@ namespace TiKvActors.Storage.Mvcc;
 /// </summary>
 /// <param name="CommitTs">The commit timestamp of the last put or delete. If it is 0, see <paramref name="Versions"/>.</param>
 /// <param name="Versions">
-/// The number of records from this one to the last put or delete. If <paramref name="CommitTs"/> is 0: 0 means that the position is unknown,
-/// any other number that there is no put or delete.
+/// The number of records from this one to the last put or delete. If <paramref name="CommitTs"/> is 0: 0 means that the position is
+/// unknown, any other number that there is no put or delete.
 /// </param>
 public readonly record struct LastChange(ulong CommitTs, ulong Versions)
 {

@@ -16,8 +16,12 @@ public enum TxnFate
 }
 
 /// <param name="CommitTs">The commit timestamp, if the transaction is committed.</param>
-/// <param name="Overlapped">If the outcome is unknown: another transaction's record in the place where the rollback record would have to be written.</param>
-/// <param name="NewerChangeTs">The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if there is none.</param>
+/// <param name="Overlapped">
+/// If the outcome is unknown: another transaction's record in the place where the rollback record would have to be written.
+/// </param>
+/// <param name="NewerChangeTs">
+/// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if there is none.
+/// </param>
 public readonly record struct TxnRecord(TxnFate Fate, ulong CommitTs = 0, WriteRecord? Overlapped = null, ulong NewerChangeTs = 0);
 
 /// <summary>The reads that commands need in addition to snapshot reads.</summary>
@@ -116,7 +120,9 @@ public sealed partial class MvccReader
     /// Returns how much a key adds to the total that is limited; 0 if the key is not wanted. May move the cursor, at most to the next key.
     /// </param>
     /// <param name="maxLooks">The maximum number of keys to look at.</param>
-    /// <returns>The keys found, and the last key that was looked at; null instead of the latter if the end of the range was reached.</returns>
+    /// <returns>
+    /// The keys found, and the last key that was looked at; null instead of the latter if the end of the range was reached.
+    /// </returns>
     private (List<ByteString> Keys, ByteString? Last) FindKeys(
         ByteString start, ByteString end, Func<IRangeCursor, byte[], int> count, int limit, int maxLooks)
     {

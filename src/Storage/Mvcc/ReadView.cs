@@ -29,7 +29,8 @@ public sealed class ReadView
 
     /// <param name="context">Contains the isolation level, and the transactions whose outcome the reader knows.</param>
     /// <param name="needsCommitTs">
-    /// Whether the reader needs the commit timestamps of the values. Locks don't contain them, so such a reader never takes a value from a lock.
+    /// Whether the reader needs the commit timestamps of the values. Locks don't contain them, so such a reader never takes a value from
+    /// a lock.
     /// </param>
     public ReadView(ulong timestamp, Context? context = null, bool needsCommitTs = false)
     {
@@ -82,6 +83,10 @@ public sealed class ReadView
         conflict.StartTs = Timestamp;
         conflict.Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey));
         conflict.Reason = WriteConflict.Types.Reason.RcCheckTs;
-        return new KeyError { Conflict = conflict, Retryable = $"key {KeyText.Brief(conflict.Key.Span)} has changed since timestamp {Timestamp}" };
+        return new KeyError
+        {
+            Conflict = conflict,
+            Retryable = $"key {KeyText.Brief(conflict.Key.Span)} has changed since timestamp {Timestamp}",
+        };
     }
 }

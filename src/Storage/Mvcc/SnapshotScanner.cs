@@ -101,7 +101,9 @@ public sealed class SnapshotScanner : IDisposable
     public long KeysPassed { get; private set; }
 
     /// <param name="maxKeys">The maximum number of keys to look at.</param>
-    /// <returns>True at a row; null if <paramref name="maxKeys"/> keys were looked at without finding one; false after the last key.</returns>
+    /// <returns>
+    /// True at a row; null if <paramref name="maxKeys"/> keys were looked at without finding one; false after the last key.
+    /// </returns>
     public bool? MoveNext(int maxKeys = int.MaxValue)
     {
         for (; maxKeys > 0; maxKeys--)

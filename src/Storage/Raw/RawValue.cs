@@ -82,7 +82,8 @@ public readonly ref struct RawValue
                     : "";
                 throw new CorruptionException(
                     "data (default)", regionKey,
-                    $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: another mode may have written them");
+                    $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: "
+                        + "another mode may have written them");
             default:
                 throw Unknown(mode);
         }

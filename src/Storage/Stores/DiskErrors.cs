@@ -51,7 +51,8 @@ public static class DiskErrors
     };
 
     private static bool IsFull(Exception e) =>
-        e.Message.Contains("No space left on device", StringComparison.Ordinal) || e.Message.Contains("Disk quota exceeded", StringComparison.Ordinal);
+        e.Message.Contains("No space left on device", StringComparison.Ordinal)
+        || e.Message.Contains("Disk quota exceeded", StringComparison.Ordinal);
 
     /// <returns>The free bytes; 0 if the disk doesn't respond.</returns>
     private static long FreeBytes(string place)

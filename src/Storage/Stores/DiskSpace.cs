@@ -39,7 +39,8 @@ public static class DiskSpace
         {
             var path = WithoutLinks(Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory))) + Path.DirectorySeparatorChar;
             var mount = DriveInfo.GetDrives().Select(drive => drive.Name)
-                .Where(name => path.StartsWith(name.TrimEnd(Path.DirectorySeparatorChar) + Path.DirectorySeparatorChar, StringComparison.Ordinal))
+                .Where(name =>
+                    path.StartsWith(name.TrimEnd(Path.DirectorySeparatorChar) + Path.DirectorySeparatorChar, StringComparison.Ordinal))
                 .MaxBy(name => name.Length);
             return mount is null ? "" : $" ({mount})";
         }

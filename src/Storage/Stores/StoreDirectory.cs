@@ -104,8 +104,8 @@ internal sealed class StoreDirectory : IDisposable
     public MetaMembership? ReadMeta() => ReadMeta(Root);
 
     /// <summary>
-    /// Returns the membership in the meta group; null if the directory doesn't belong to a member. Needs no lock, because the file is only ever
-    /// replaced as a whole.
+    /// Returns the membership in the meta group; null if the directory doesn't belong to a member. Needs no lock, because the file is only
+    /// ever replaced as a whole.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static MetaMembership? ReadMeta(string root)

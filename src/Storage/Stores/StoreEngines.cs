@@ -56,7 +56,8 @@ public sealed class StoreEngines : IDisposable
         Journal.LogDamage is { } torn ? $"{torn.File} ended in a write that was never acknowledged (offset {torn.Offset} "
             + $"of {torn.FileBytes}: {torn.What}): it was cut off" : null,
         Data.LogDamage is { } damage
-            ? $"{damage.File} cannot be read beyond offset {damage.Offset} of {damage.FileBytes} ({damage.What}): the Raft logs restore its writes"
+            ? $"{damage.File} cannot be read beyond offset {damage.Offset} of {damage.FileBytes} ({damage.What}): "
+                + "the Raft logs restore its writes"
             : null,
     }.OfType<string>().ToArray();
 

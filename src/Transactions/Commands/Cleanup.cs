@@ -6,7 +6,9 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Transactions.Commands;
 
-/// <summary>Rolls back another client's transaction by its primary key, or tells that it is committed. Only old clients send this.</summary>
+/// <summary>
+/// Rolls back another client's transaction by its primary key, or tells that it is committed. Only old clients send this.
+/// </summary>
 internal sealed class Cleanup(CleanupRequest request) : TxnCommand
 {
     public override IReadOnlyList<ByteString> Keys { get; } = [RegionKeys.FromTxnKey(request.Key)];

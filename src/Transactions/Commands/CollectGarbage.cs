@@ -7,9 +7,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Transactions.Commands;
 
 /// <summary>
-/// Removes versions that no read at or above the safe point can see. It works in steps: one step finds keys with such versions, the next latches
-/// these keys and removes the versions. All locks of transactions that began before the safe point have to be resolved already. Records exactly at
-/// the safe point stay: a transaction that began there may still write, and one of them may be its rollback record.
+/// Removes versions that no read at or above the safe point can see. It works in steps: one step finds keys with such versions, the next
+/// latches these keys and removes the versions. All locks of transactions that began before the safe point have to be resolved already.
+/// Records exactly at the safe point stay: a transaction that began there may still write, and one of them may be its rollback record.
 /// </summary>
 /// <param name="from">The region key at which the search begins.</param>
 internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCommand
@@ -19,8 +19,8 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
     private const int BytesPerStep = 256 * 1024;
 
     /// <summary>
-    /// The limits of a request for one page. They are lower than those of a step, so that other commands, and other work on the same CPU core, wait
-    /// only for a short time.
+    /// The limits of a request for one page. They are lower than those of a step, so that other commands, and other work on the same CPU
+    /// core, wait only for a short time.
     /// </summary>
     private const int RecordsPerPage = 256;
     private const int KeysScannedPerPage = 2_000;
@@ -41,7 +41,9 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
             KeyRanges.MaxStart(from, region.StartKey), region.EndKey, request.SafePoint, request.OnePage ? RecordsPerPage : RecordsPerStep,
             request.OnePage ? KeysScannedPerPage : KeysScannedPerStep, out var moreLater);
         var next = last is null ? null : UnsafeByteOperations.UnsafeWrap(MvccKeys.EndOf(last.Span));
-        return keys.Count > 0 ? new TxnDecision.Next(new Step(request, keys, next, moreLater)) : AnswerWithNextKey(request, next, moreLater);
+        return keys.Count > 0
+            ? new TxnDecision.Next(new Step(request, keys, next, moreLater))
+            : AnswerWithNextKey(request, next, moreLater);
     }
 
     /// <param name="next">The region key to go on from; null when the whole region has been searched.</param>

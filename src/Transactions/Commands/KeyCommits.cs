@@ -7,8 +7,8 @@ namespace TiKvActors.Transactions.Commands;
 /// <summary>Commits one key: its lock becomes a write record.</summary>
 internal static class KeyCommits
 {
-    /// <param name="isDecided">The transaction is known to be committed at this timestamp. The lock's minimal commit timestamp is ignored then:
-    /// otherwise the lock would stay forever.</param>
+    /// <param name="isDecided">The transaction is known to be committed at this timestamp. The lock's minimal commit timestamp is ignored
+    /// then: otherwise the lock would stay forever.</param>
     /// <returns>Null if the key is committed, by this call or an earlier one.</returns>
     public static KeyError? Commit(
         MvccReader reader, TxnWrites writes, ByteString key, ulong startTs, ulong commitTs, bool isDecided = false)

@@ -48,8 +48,9 @@ internal static class KeyErrors
                 Primary = primary,
                 Reason = Reason.PessimisticRetry,
             },
-            Retryable = $"write conflict ({Reason.PessimisticRetry}) on key {KeyText.Brief(userKey.Span)}: transaction {holderTs} has released "
-                + $"the lock, so transaction {startTs} must try again to lock the key",
+            Retryable =
+                $"write conflict ({Reason.PessimisticRetry}) on key {KeyText.Brief(userKey.Span)}: transaction {holderTs} has released "
+                    + $"the lock, so transaction {startTs} must try again to lock the key",
         };
     }
 

@@ -5,9 +5,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Transactions.Commands;
 
 /// <summary>
-/// Rolls back one key. This leaves a rollback record at the start timestamp, which makes a late prewrite of the transaction fail. An optimistic
-/// prewrite also fails on any newer record, so a newer rollback record replaces ("collapses") an older one. Protected rollback records are never
-/// replaced: those of primary keys, and of keys that decide an async commit.
+/// Rolls back one key. This leaves a rollback record at the start timestamp, which makes a late prewrite of the transaction fail. An
+/// optimistic prewrite also fails on any newer record, so a newer rollback record replaces ("collapses") an older one. Protected rollback
+/// records are never replaced: those of primary keys, and of keys that decide an async commit.
 /// </summary>
 internal static class KeyRollbacks
 {
@@ -42,8 +42,8 @@ internal static class KeyRollbacks
         var record = reader.FindTransaction(key.Span, startTs);
         if (record.Fate != TxnFate.Unknown)
             return record;
-        // An async commit may get this start timestamp as its commit timestamp. Its write record would then replace the rollback record, so its lock
-        // has to remember the rollback.
+        // An async commit may get this start timestamp as its commit timestamp. Its write record would then replace the rollback record, so
+        // its lock has to remember the rollback.
         if (isProtected && record.Overlapped is null && other is { UseAsyncCommit: true } && startTs >= other.MinCommitTs)
             writes.PutLock(key, other with { RollbackTs = [.. other.RollbackTs, startTs] });
         PutRecord(reader, writes, key, startTs, record, isProtected);

@@ -8,9 +8,10 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 namespace TiKvActors.Transactions.Commands;
 
 /// <summary>
-/// Locks keys before they are written, and reads their values if the client asks for them. If another transaction holds a lock, the request waits.
-/// When that lock is released, or if the key has a newer version than the client knows, the client has to send the request again with a newer
-/// timestamp. With <see cref="PessimisticLockWakeUpMode.WakeUpModeForceLock"/> it gets the lock in both cases, and is told of the newer version.
+/// Locks keys before they are written, and reads their values if the client asks for them. If another transaction holds a lock, the request
+/// waits. When that lock is released, or if the key has a newer version than the client knows, the client has to send the request again
+/// with a newer timestamp. With <see cref="PessimisticLockWakeUpMode.WakeUpModeForceLock"/> it gets the lock in both cases, and is told of
+/// the newer version.
 /// </summary>
 internal sealed class PessimisticLock : TxnCommand
 {
@@ -129,12 +130,14 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     /// <summary>
-    /// Handles a key that the transaction has already locked: the request was repeated, or another statement locks the key at a later timestamp.
+    /// Handles a key that the transaction has already locked: the request was repeated, or another statement locks the key at a
+    /// later timestamp.
     /// </summary>
     private Result LockAgain(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found, bool mustNotExist)
     {
         if (found.Kind != LockKind.Pessimistic)
-            return Result.Fail(KeyErrors.Abort(key, _request.StartVersion, "the key is already prewritten, so it cannot get a pessimistic lock"));
+            return Result.Fail(
+                KeyErrors.Abort(key, _request.StartVersion, "the key is already prewritten, so it cannot get a pessimistic lock"));
         var conflictTs = IsForced && _request.ForUpdateTs < found.ForUpdateTs ? found.ForUpdateTs : 0;
         var forUpdateTs = Math.Max(_request.ForUpdateTs, conflictTs);
         var put = ReadTs != 0 || conflictTs != 0 ? reader.FindPut(key.Span, forUpdateTs, forUpdateTs) : null;

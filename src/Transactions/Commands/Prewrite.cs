@@ -7,9 +7,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Transactions.Commands;
 
 /// <summary>
-/// The first phase of a two-phase commit: writes locks that carry the new values. Two faster ways need no second phase. An async commit is committed
-/// as soon as all of its locks are set, at the highest of their minimal commit timestamps. A one-phase commit, whose keys are all in this request,
-/// writes no locks at all. If neither is possible, the command falls back to two phases and answers with timestamps of 0.
+/// The first phase of a two-phase commit: writes locks that carry the new values. Two faster ways need no second phase. An async commit is
+/// committed as soon as all of its locks are set, at the highest of their minimal commit timestamps. A one-phase commit, whose keys are all
+/// in this request, writes no locks at all. If neither is possible, the command falls back to two phases and answers with timestamps of 0.
 /// </summary>
 internal sealed class Prewrite : TxnCommand
 {

@@ -24,7 +24,9 @@ internal enum PrewriteOutcome
     /// </summary>
     Locked,
 
-    /// <summary>An assertion failed. This is reported only if no other key fails for another reason, of which it may be a consequence.</summary>
+    /// <summary>
+    /// An assertion failed. This is reported only if no other key fails for another reason, of which it may be a consequence.
+    /// </summary>
     AssertionFailed,
     Refused,
 }
@@ -34,14 +36,14 @@ internal readonly record struct PrewriteFinding(
     PrewriteOutcome Outcome, KeyError? Error = null, LockRecord? Lock = null, bool ReplacesLock = false, ulong CommitTs = 0);
 
 /// <summary>
-/// Checks whether a transaction may write a key. An optimistic transaction may if the key has no record since its start. A pessimistic transaction
-/// has locked its keys before, and they were checked then; keys that it did not lock are protected by its locks on other keys.
+/// Checks whether a transaction may write a key. An optimistic transaction may if the key has no record since its start. A pessimistic
+/// transaction has locked its keys before, and they were checked then; keys that it did not lock are protected by its locks on other keys.
 /// </summary>
 internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader, ByteString[] sortedKeys)
 {
     /// <summary>
-    /// The number of keys from which on one search first finds out whether the range between them has any write records. When data is loaded in bulk
-    /// it has none, which saves a search for each key.
+    /// The number of keys from which on one search first finds out whether the range between them has any write records. When data is
+    /// loaded in bulk it has none, which saves a search for each key.
     /// </summary>
     private const int ManyKeys = 12;
 
@@ -79,8 +81,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     }
 
     /// <summary>
-    /// Whether the search for write records can be skipped: the key is known to have none since the transaction's start, and older records matter
-    /// only to mutations that depend on the key's value.
+    /// Whether the search for write records can be skipped: the key is known to have none since the transaction's start, and older records
+    /// matter only to mutations that depend on the key's value.
     /// </summary>
     private bool IsUnwritten(Mutation mutation, ByteString key) =>
         mutation.Op is Op.Put or Op.Del && reader.KnownWrites?.HasNoneSince(key.Span, _startTs) == true;
@@ -100,7 +102,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             return Refused(KeyErrors.Abort(key, _startTs, "an optimistic prewrite found the transaction's own pessimistic lock"));
         foreach (var constraint in request.ForUpdateTsConstraints)
         {
-            // The client expects a lock that was taken in spite of a conflict. The one found may be another, set by a request that arrived late.
+            // The client expects a lock that was taken in spite of a conflict. The one found may be another,
+            // set by a request that arrived late.
             if (constraint.Index == index && constraint.ExpectedForUpdateTs != found.ForUpdateTs)
             {
                 return UnlessCommitted(
@@ -123,7 +126,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         return reader.FindPut(key.Span, found.CommitTs, ulong.MaxValue) is null ? null : Refused(KeyErrors.AlreadyExists(key));
     }
 
-    /// <summary>Handles a record that is as new as the transaction's start: another transaction wrote the key, or this one was decided.</summary>
+    /// <summary>
+    /// Handles a record that is as new as the transaction's start: another transaction wrote the key, or this one was decided.
+    /// </summary>
     private PrewriteFinding? CheckNewer(int index, ByteString key, CommittedWrite found)
     {
         if (CheckDecided(key) is { } decided)
@@ -177,9 +182,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     }
 
     /// <param name="newestTs">
-    /// The commit timestamp of the key's newest record; 0 if it isn't known to be above the transaction's start. If it is above, as it can be on a
-    /// key that a pessimistic transaction has not locked, the transaction has to commit above it: a hint in that record may lead readers past
-    /// everything below.
+    /// The commit timestamp of the key's newest record; 0 if it isn't known to be above the transaction's start. If it is above, as it can
+    /// be on a key that a pessimistic transaction has not locked, the transaction has to commit above it: a hint in that record may lead
+    /// readers past everything below.
     /// </param>
     private LockRecord NewLock(Mutation mutation, LockRecord? replaced, LastChange lastChange, ulong newestTs) => new()
     {
@@ -204,7 +209,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     private PessimisticAction ActionOf(int index) => _isPessimistic && request.PessimisticActions.Count > 0
         ? request.PessimisticActions[index] : PessimisticAction.SkipPessimisticCheck;
 
-    /// <summary>Replaces the finding if the transaction is already committed: the lock or record in the way may be newer than its commit.</summary>
+    /// <summary>
+    /// Replaces the finding if the transaction is already committed: the lock or record in the way may be newer than its commit.
+    /// </summary>
     private PrewriteFinding UnlessCommitted(ByteString key, PrewriteFinding finding)
     {
         var own = reader.FindTransaction(key.Span, _startTs);
@@ -214,8 +221,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     private PrewriteFinding Locked(ByteString key, LockRecord found)
     {
         var error = KeyErrors.Locked(key, found);
-        // A pessimistic transaction already holds the locks that matter, so another one without them has no claim to this key. A TTL of 0 makes the
-        // client resolve its lock at once.
+        // A pessimistic transaction already holds the locks that matter, so another one without them has no claim to this key. A TTL of 0
+        // makes the client resolve its lock at once.
         if (_isPessimistic)
             error.Locked.LockTtl = 0;
         return new PrewriteFinding(PrewriteOutcome.Locked, error);

@@ -7,7 +7,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Transactions.Commands;
 
 /// <summary>
-/// Checks requests for errors that don't depend on the stored data. Every check returns null, or a sentence that names the input and the limit.
+/// Checks requests for errors that don't depend on the stored data. Every check returns null, or a sentence that names the input and
+/// the limit.
 /// </summary>
 /// <param name="checkEntry">Checks a key, and the length of its value.</param>
 internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntry)

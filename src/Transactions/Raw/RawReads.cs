@@ -13,7 +13,8 @@ using TiKvActors.Transactions.Reads;
 namespace TiKvActors.Transactions.Raw;
 
 /// <summary>
-/// The base class of raw reads. It reads values without copying them, ignores expired ones by this store's clock, and limits the size of responses.
+/// The base class of raw reads. It reads values without copying them, ignores expired ones by this store's clock,
+/// and limits the size of responses.
 /// </summary>
 internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, RequestScope scope) : ReadRequest(request.Context, deadline)
 {

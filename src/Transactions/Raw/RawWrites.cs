@@ -46,8 +46,8 @@ internal sealed class RawWrite : WriteRequest
     public override void Fail(Error error) => _scope.Responder.Respond(RequestScope.Fail(_request, error));
 
     /// <param name="ttl">
-    /// The time to live in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here, before the proposal, so that all
-    /// replicas store the same time.
+    /// The time to live in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here, before the proposal, so
+    /// that all replicas store the same time.
     /// </param>
     public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, ulong now) => new()
     {
@@ -109,7 +109,8 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
         return request.Delete
             ? new LatchedStep.Write([RawWrite.Delete(scope.Mode, request.Cf, request.Key)], _keys[0].Length)
             : new LatchedStep.Write(
-                [RawWrite.Put(scope.Mode, request.Cf, request.Key, request.Value, request.Ttl, _now)], _keys[0].Length + request.Value.Length);
+                [RawWrite.Put(scope.Mode, request.Cf, request.Key, request.Value, request.Ttl, _now)],
+                _keys[0].Length + request.Value.Length);
     }
 
     public override void Complete() => scope.Respond(new RawCASResponse

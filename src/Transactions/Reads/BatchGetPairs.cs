@@ -5,8 +5,9 @@ using TiKvActors.Regions;
 namespace TiKvActors.Transactions.Reads;
 
 /// <summary>
-/// Collects the pairs of a batch get, up to the maximum size of the response. A value that does not fit is replaced by an error for its key: if the
-/// key were left out, the client would take it for absent. If even the errors do not fit, the last values are replaced by errors, too, to make room.
+/// Collects the pairs of a batch get, up to the maximum size of the response. A value that does not fit is replaced by an error for its
+/// key: if the key were left out, the client would take it for absent. If even the errors do not fit, the last values are replaced by
+/// errors, too, to make room.
 /// </summary>
 internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
 {
@@ -19,7 +20,9 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
     // Only pairs before this index may still have values that can be removed to make room.
     private int _lastValue;
 
-    /// <param name="pair">A pair with a value or an error. It may come from a partial response in which values were already replaced by errors.</param>
+    /// <param name="pair">
+    /// A pair with a value or an error. It may come from a partial response in which values were already replaced by errors.
+    /// </param>
     public void Add(KvPair pair)
     {
         var bytes = BytesOf(pair);
@@ -38,7 +41,9 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
             MakeRoom();
     }
 
-    /// <summary>Replaces the last values by errors until the response fits. If the errors alone are too large, the response remains too large.</summary>
+    /// <summary>
+    /// Replaces the last values by errors until the response fits. If the errors alone are too large, the response remains too large.
+    /// </summary>
     private void MakeRoom()
     {
         while (_left < 0 && _lastValue > 0)

@@ -11,8 +11,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Transactions.Reads;
 
 /// <summary>
-/// Scans transactional rows. A locked key becomes a pair with an error, and the scan goes on behind it. A write conflict (isolation level RCCheckTS)
-/// ends the scan.
+/// Scans transactional rows. A locked key becomes a pair with an error, and the scan goes on behind it. A write conflict (isolation level
+/// RCCheckTS) ends the scan.
 /// </summary>
 internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScope scope)
     : SnapshotRead(request, request.Version, deadline, scope)
@@ -55,8 +55,9 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         if (page is { ResumeKey: not null, Count: 0 })
         {
             // Not even one row fits. Fail: the client could repeat the scan forever without getting any further.
-            FailRead($"a row of {page.RefusedBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
-                + "bytes: raise max_response_bytes");
+            FailRead(
+                $"a row of {page.RefusedBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
+                    + "bytes: raise max_response_bytes");
             return;
         }
 

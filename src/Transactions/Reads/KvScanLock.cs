@@ -11,8 +11,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Transactions.Reads;
 
 /// <summary>
-/// Returns locks of all kinds that were set up to a timestamp, in key order. The client resolves them and relies on having seen all of them, so the
-/// request fails if they don't fit the response.
+/// Returns locks of all kinds that were set up to a timestamp, in key order. The client resolves them and relies on having seen all of
+/// them, so the request fails if they don't fit the response.
 /// </summary>
 internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope) : TxnRead(request, deadline, scope)
 {

@@ -32,7 +32,9 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
     }
 }
 
-/// <summary>Finds the first key of the region that a transaction has locked or written, and returns everything that is stored for it.</summary>
+/// <summary>
+/// Finds the first key of the region that a transaction has locked or written, and returns everything that is stored for it.
+/// </summary>
 internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan deadline, RequestScope scope)
     : TxnRead(request, deadline, scope)
 {

@@ -12,7 +12,9 @@ using TiKvActors.Storage.Raw;
 
 namespace TiKvActors.Transactions.Reads;
 
-/// <summary>Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline from time to time.</summary>
+/// <summary>
+/// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline from time to time.
+/// </summary>
 internal sealed class RowScan(
     IDataSnapshot snapshot, APIVersion mode, ColumnFamily family, Region region, ByteString lower, ByteString upper, bool isReverse,
     bool keyOnly, TimeSpan deadline, MonotonicClock clock)
@@ -30,8 +32,8 @@ internal sealed class RowScan(
     public int NextRowBytes { get; private set; }
 
     /// <summary>
-    /// Checks that a scan begins in the region. The start is the first key of a forward scan, or the exclusive upper bound of a reverse one. It may
-    /// be unbounded.
+    /// Checks that a scan begins in the region. The start is the first key of a forward scan, or the exclusive upper bound of a reverse
+    /// one. It may be unbounded.
     /// </summary>
     public static Error? CheckStart(Region region, ByteString start, bool isReverse)
     {
@@ -74,7 +76,9 @@ internal sealed class RowScan(
         }
     }
 
-    /// <summary>Removes the last rows until there is room for the resume key. If all rows are removed, nothing fits into the response.</summary>
+    /// <summary>
+    /// Removes the last rows until there is room for the resume key. If all rows are removed, nothing fits into the response.
+    /// </summary>
     private void MakeRoomForResumeKey(RepeatedField<KvPair> pairs, int added, ref int leftBytes)
     {
         for (; added > 0 && ResumeKey.Length + RequestScope.PairOverheadBytes > leftBytes; added--)

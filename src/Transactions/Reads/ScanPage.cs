@@ -47,7 +47,8 @@ internal sealed class ScanPage(RepeatedField<KvPair> pairs, int maxBytes, bool i
     private static int BytesOf(KvPair pair) => pair.CalculateSize() + FrameBytes;
 
     /// <summary>
-    /// Returns the start key of a scan that begins with the key. The start of a reverse scan is exclusive, so there it is the key's successor.
+    /// Returns the start key of a scan that begins with the key. The start of a reverse scan is exclusive,
+    /// so there it is the key's successor.
     /// </summary>
     private ByteString StartAt(ByteString key) =>
         isReverse ? UnsafeByteOperations.UnsafeWrap((byte[])[.. key.Span, 0]) : key;

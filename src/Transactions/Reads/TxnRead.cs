@@ -41,7 +41,8 @@ internal abstract class SnapshotRead(
     public sealed override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var safePoint = region.GcSafePoint;
-        // A follower's appliers may be ahead of the region state with which the peer checked the read, so the safe point may be higher already.
+        // A follower's appliers may be ahead of the region state with which the peer checked the read,
+        // so the safe point may be higher already.
         if ((Context.ReplicaRead || Context.StaleRead) && snapshot.ReadRegionState(region.Id) is { Region: { } stored })
             safePoint = Math.Max(safePoint, stored.GcSafePoint);
         if (View.Timestamp < safePoint)

@@ -13,8 +13,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Connects the client library to nodes of this process that have no gRPC ports. It sends requests directly to the nodes' actors, as the gRPC services
-/// do.
+/// Connects the client library to nodes of this process that have no gRPC ports. It sends requests directly to the nodes' actors, as the
+/// gRPC services do.
 /// </summary>
 internal sealed class ActorClient : ITransport
 {
@@ -24,7 +24,8 @@ internal sealed class ActorClient : ITransport
 
     /// <param name="endpoints">The addresses (HOST:PORT) at which the nodes serve the actor protocol.</param>
     public static async Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions? options = null) =>
-        new(await ClusterConnection.OpenAsync(Endpoint.ParseList(endpoints), _ => new ActorClient(), options ?? new TikvClientOptions(), default));
+        new(await ClusterConnection.OpenAsync(
+            Endpoint.ParseList(endpoints), _ => new ActorClient(), options ?? new TikvClientOptions(), default));
 
     public static void Started(int port, ActorSystem system) => _nodes[$"127.0.0.1:{port}"] = system;
 
@@ -57,7 +58,8 @@ internal sealed class ActorClient : ITransport
             throw new NodeUnreachableException(address, "connection refused");
         delivery.TryMarkSent();
         // The gateway is an actor of the same process, so its responses may have any size.
-        ICanTell target = actorName == "kv" && Tikv.Get(system).Gateway is { } gateway ? gateway : system.ActorSelection($"/user/tikv/{actorName}");
+        ICanTell target =
+            actorName == "kv" && Tikv.Get(system).Gateway is { } gateway ? gateway : system.ActorSelection($"/user/tikv/{actorName}");
         var answer = target.Ask<T>(request, Timeout.InfiniteTimeSpan, attempt.Token);
         if (await Task.WhenAny(answer, system.WhenTerminated) != answer)
             throw new NodeUnreachableException(address, "the node has ended");

@@ -60,7 +60,8 @@ public sealed class BankTests
         {
             var (before, audited) = (transfers, audits);
             await Eventually.TrueAsync(
-                () => Task.FromResult(clients.Exists(c => c.IsFaulted) || (transfers >= before + 20 && audits >= audited + 20)), "money moves");
+                () => Task.FromResult(clients.Exists(c => c.IsFaulted) || (transfers >= before + 20 && audits >= audited + 20)),
+                "money moves");
             if (clients.Find(c => c.IsFaulted) is { } failed)
                 await failed;
         }
@@ -92,7 +93,8 @@ public sealed class BankTests
                 new TransactionOptions { Pessimistic = isPessimistic });
             return true;
         }
-        catch (TikvException e) when (e is TxnRetryableException or UndeterminedException or DeadlineExceededException or LockTimeoutException)
+        catch (TikvException e)
+            when (e is TxnRetryableException or UndeterminedException or DeadlineExceededException or LockTimeoutException)
         {
             // The transfer has either been committed as a whole or not at all. The sum is the same in both cases.
             return false;
@@ -102,7 +104,8 @@ public sealed class BankTests
     /// <summary>Opens a stale snapshot, or a current one that is read from leaders or other replicas.</summary>
     private static async Task<Snapshot> SnapshotAsync(TransactionApi client, Random random, ulong opened)
     {
-        if (random.Next(3) == 0 && await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4))) is var stale && stale.Timestamp > opened)
+        if (random.Next(3) == 0 && await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4))) is var stale
+            && stale.Timestamp > opened)
             return stale;
         return await client.SnapshotAsync(new SnapshotOptions { ReplicaRead = (ReplicaRead)random.Next(3) });
     }

@@ -43,10 +43,13 @@ internal enum Trouble
     FailedPeer,
 }
 
-/// <summary>A cluster of four nodes, with three replicas of each region. Every node may crash, except the first one, which runs PD.</summary>
+/// <summary>
+/// A cluster of four nodes, with three replicas of each region. Every node may crash, except the first one, which runs PD.
+/// </summary>
 public sealed class CrashCluster : IAsyncLifetime
 {
-    // Tests in which a follower is away or a peer moves write to the region of these keys. Tests of splits use SplitLetters, in another region.
+    // Tests in which a follower is away or a peer moves write to the region of these keys. Tests of splits use SplitLetters,
+    // in another region.
     private const string Letters = "abc";
     private const string SplitLetters = "mn";
 
@@ -184,7 +187,9 @@ public sealed class CrashCluster : IAsyncLifetime
         }, $"the leader of \"{key}\" may die");
     }
 
-    /// <summary>Checks that all replicas of a region have the same data at the same applied index, and that no other store has any of it.</summary>
+    /// <summary>
+    /// Checks that all replicas of a region have the same data at the same applied index, and that no other store has any of it.
+    /// </summary>
     private async Task EveryReplicaIsEqualAsync()
     {
         var last = "";

@@ -5,8 +5,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Crashes a node at every fail point, under load, and in some tests again while it restarts (<see cref="CrashPoints"/>). Afterwards, all acknowledged writes
-/// must exist, the replicas must be equal, and no data of removed replicas may be left. The tests of a class use the same cluster, one after the other.
+/// Crashes a node at every fail point, under load, and in some tests again while it restarts (<see cref="CrashPoints"/>). Afterwards, all
+/// acknowledged writes must exist, the replicas must be equal, and no data of removed replicas may be left. The tests of a class use the
+/// same cluster, one after the other.
 /// </summary>
 public sealed class CrashTests(CrashCluster cluster) : IClassFixture<CrashCluster>
 {

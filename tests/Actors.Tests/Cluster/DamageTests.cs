@@ -179,7 +179,8 @@ public sealed class DamageTests
         var acknowledgedBefore = cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites);
 
         await using var load = new WriteLoad(cluster.Client, writers: writers);
-        // Each sync lasts until every writer waits for a put. So the number of puts that share a sync does not depend on the speed of this machine's disk.
+        // Each sync lasts until every writer waits for a put. So the number of puts that share a sync does not depend on the speed of this
+        // machine's disk.
         foreach (var node in cluster.Nodes)
             node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => SpinWait.SpinUntil(() => load.Waiting == writers || load.IsStopping));
         await load.ProgressAsync(1500);

@@ -6,16 +6,16 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Garbage collection on real nodes. With the settings in <see cref="ByHand"/>, the tests decide when the safe point advances: the life time is too long
-/// for PD to advance it by itself, so PD only finishes the collections that a test has started.
+/// Garbage collection on real nodes. With the settings in <see cref="ByHand"/>, the tests decide when the safe point advances: the life
+/// time is too long for PD to advance it by itself, so PD only finishes the collections that a test has started.
 /// </summary>
 public sealed class GarbageCollectionTests
 {
     private const int Keys = 30;
     private const string ByHand = "tikv.gc { life-time = 1h, run-interval = 1s, lock-check-interval = 1h }";
 
-    // If a transaction sets a lock later than the life time after its start, the last run may miss that lock. Then only the stores' own search for locks
-    // would find it, which doesn't run during these tests.
+    // If a transaction sets a lock later than the life time after its start, the last run may miss that lock. Then only the stores' own
+    // search for locks would find it, which doesn't run during these tests.
     private const string Quick = "tikv.gc { life-time = 5s, run-interval = 300ms, lock-check-interval = 1h }";
 
     private static readonly TikvClientOptions _registersSoon = new()
@@ -51,7 +51,8 @@ public sealed class GarbageCollectionTests
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => late.CommitAsync());
 
         await held.DisposeAsync();
-        await Eventually.TrueAsync(async () => (await admin.GetGcStateAsync()).Barriers.Count == 0, "the client needs nothing old any more");
+        await Eventually.TrueAsync(
+            async () => (await admin.GetGcStateAsync()).Barriers.Count == 0, "the client needs nothing old any more");
         await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync());
         await VersionsAreLeftAsync(cluster, Keys);
         Assert.Equal(Enumerable.Repeat("6", Keys), await ReadAsync((await client.SnapshotAsync()).ScanAsync(default, default)));

@@ -36,7 +36,8 @@ public sealed class HibernationTests
     [Fact]
     public async Task Hibernated_region_carries_out_a_step_of_PD_at_once()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv { region.hibernate-after = 300ms, store.region-heartbeat-interval = 1h }");
+        await using var cluster = await TestCluster.StartAsync(
+            3, "tikv { region.hibernate-after = 300ms, store.region-heartbeat-interval = 1h }");
         await cluster.Client.PutAsync("a", "1");
         await AllAsleepAsync(cluster, regions: 1);
         var before = await cluster.LeaderOfAsync("a");

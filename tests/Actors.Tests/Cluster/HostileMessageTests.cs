@@ -18,7 +18,8 @@ public sealed class HostileMessageTests(OneNode shared)
         ["JSON"] = (stranger, node) => stranger.Say(node, "/user/tikv", new Planted()),
         ["JSON in a selection"] = (stranger, node) => stranger.Select(node, "/user/tikv", new Planted()),
         ["JSON in a message id"] = (stranger, node) => stranger.Say(node, "/user/tikv", new Identify(new Planted())),
-        ["protobuf"] = (stranger, node) => stranger.Say(node, "/user/tikv", new Stranger.Spoken(2, typeof(PlantedByName).TypeQualifiedName(), [])),
+        ["protobuf"] = (stranger, node) =>
+            stranger.Say(node, "/user/tikv", new Stranger.Spoken(2, typeof(PlantedByName).TypeQualifiedName(), [])),
         ["an exception"] = (stranger, node) => stranger.Say(node, "/user/tikv", new Status.Failure(new PlantedException())),
         ["remote deployment"] = (stranger, node) => stranger.System.ActorOf(
             Props.Create<PlantedActor>().WithDeploy(new Deploy(new RemoteScope(Address.Parse($"akka.tcp://tikv@{node}"))))),

@@ -92,7 +92,8 @@ public sealed class HostilePortTests
     }
 
     /// <summary>
-    /// Returns messages of every type: empty, with random contents, and damaged. It also returns batches for the store in which only the header is valid.
+    /// Returns messages of every type: empty, with random contents, and damaged. It also returns batches for the store in which only the
+    /// header is valid.
     /// </summary>
     private static IEnumerable<Stranger.Spoken> Nonsense(Random random, ulong clusterId, ulong storeId)
     {

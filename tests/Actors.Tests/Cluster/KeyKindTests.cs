@@ -5,14 +5,16 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>A cluster of API mode v1 has either raw or transactional keys. The first write decides which, permanently and for all stores.</summary>
+/// <summary>
+/// A cluster of API mode v1 has either raw or transactional keys. The first write decides which, permanently and for all stores.
+/// </summary>
 public sealed class KeyKindTests
 {
     private static readonly ByteString _key = ByteString.CopyFromUtf8("key");
 
     /// <summary>
-    /// Two followers get the first writes, one with a raw key and one with a transactional key. Only one of them can decide the kind of keys. That write is
-    /// then refused with NotLeader, because a follower got it, and the other one because of its kind of keys.
+    /// Two followers get the first writes, one with a raw key and one with a transactional key. Only one of them can decide the kind of
+    /// keys. That write is then refused with NotLeader, because a follower got it, and the other one because of its kind of keys.
     /// </summary>
     [Fact]
     public async Task First_write_decides_between_raw_and_transactional_keys_when_two_clients_race()
@@ -38,7 +40,9 @@ public sealed class KeyKindTests
         await OneKindIsServedAsync(cluster, isRaw);
     }
 
-    /// <summary>Once stores have heard of the first write elsewhere, they refuse reads of the other kind, even if they have no data yet.</summary>
+    /// <summary>
+    /// Once stores have heard of the first write elsewhere, they refuse reads of the other kind, even if they have no data yet.
+    /// </summary>
     [Fact]
     public async Task Cluster_with_transactional_keys_refuses_raw_requests_and_splits_at_transactional_keys()
     {
@@ -63,7 +67,8 @@ public sealed class KeyKindTests
             Assert.Equal("m"u8.ToArray(), (await admin.SplitRegionAsync("m"u8.ToArray()))[1].StartKey);
             // PD learns of the split from the leader's heartbeat, which may come after the client's response.
             await Eventually.TrueAsync(
-                async () => (await admin.ListRegionsAsync()).Select(r => System.Text.Encoding.UTF8.GetString(r.StartKey)).SequenceEqual(["", "m"]),
+                async () =>
+                    (await admin.ListRegionsAsync()).Select(r => System.Text.Encoding.UTF8.GetString(r.StartKey)).SequenceEqual(["", "m"]),
                 "PD knows both parts");
             await transactions.RunAsync(async t => await t.PutAsync("z"u8.ToArray(), "behind the split"u8.ToArray()));
             Assert.NotNull(await (await transactions.SnapshotAsync()).GetAsync("z"u8.ToArray()));

@@ -10,7 +10,8 @@ namespace TiKvActors.Actors.Tests.Cluster;
 internal static class LeadershipExtensions
 {
     /// <summary>
-    /// Moves the leadership of a key's region to the peer on <paramref name="to"/>, or to any other peer if it is null. Completes when that peer leads.
+    /// Moves the leadership of a key's region to the peer on <paramref name="to"/>, or to any other peer if it is null. Completes when that
+    /// peer leads.
     /// </summary>
     public static Task<TestCluster.Leadership> MoveLeadershipAsync(this TestCluster cluster, string key, TestNode? to = null) =>
         cluster.MoveLeadershipAsync(TestClient.RegionKey(key), to);

@@ -56,7 +56,8 @@ public sealed class LostMajorityTests
     [Fact]
     public async Task Keys_without_any_replica_get_an_empty_region()
     {
-        await using var cluster = await TestCluster.StartAsync(3, Config.Replace("initial-stores = 3", "initial-stores = 1", StringComparison.Ordinal));
+        await using var cluster = await TestCluster.StartAsync(
+            3, Config.Replace("initial-stores = 3", "initial-stores = 1", StringComparison.Ordinal));
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var admin = tikv.Admin;
         await cluster.Client.SplitAsync("h");
@@ -64,7 +65,8 @@ public sealed class LostMajorityTests
             await cluster.Client.PutAsync(key, "before");
         // One region is on the node that dies, and the other one is not.
         var dead = cluster.Node(3);
-        await Eventually.TrueAsync(async () => await IsUpAsync(admin, dead.StoreId) && await IsUpAsync(admin, cluster.Node(2).StoreId), "all stores are up");
+        await Eventually.TrueAsync(
+            async () => await IsUpAsync(admin, dead.StoreId) && await IsUpAsync(admin, cluster.Node(2).StoreId), "all stores are up");
         await MoveAsync(cluster, admin, "a", cluster.Node(1));
         await MoveAsync(cluster, admin, "p", dead);
         var lost = new[] { dead.StoreId };
@@ -88,7 +90,8 @@ public sealed class LostMajorityTests
     {
         RegionRecovery? last = null;
         return await Eventually.NotNullAsync(
-            async () => isReached(last = await admin.RecoverRegionsAsync(lost, isConfirmed, fills)) ? last : null, () => $"the recovery is done; last, {last}");
+            async () => isReached(last = await admin.RecoverRegionsAsync(lost, isConfirmed, fills)) ? last : null,
+            () => $"the recovery is done; last, {last}");
     }
 
     private static async Task<bool> HaveFallenSilentAsync(AdminApi admin, IEnumerable<ulong> storeIds)

@@ -15,8 +15,8 @@ public sealed class AloneCollection
 }
 
 /// <summary>
-/// Sends more requests than a node accepts. The node must answer every request, and refuse excess ones with a back-off. No acknowledged write may
-/// be lost, and queues and memory must stay bounded.
+/// Sends more requests than a node accepts. The node must answer every request, and refuse excess ones with a back-off. No acknowledged
+/// write may be lost, and queues and memory must stay bounded.
 /// </summary>
 [Collection(AloneCollection.Name)]
 public sealed class OverloadTests
@@ -114,7 +114,8 @@ public sealed class OverloadTests
             var asked = Enumerable.Range(0, Requests).Select(i => kv.Ask<RawPutResponse>(Put(leader, i), _patience)).ToList();
             // A put that was answered at its commit is pending, too.
             await Eventually.TrueAsync(
-                () => asked.Count(a => !a.IsCompleted || a.Result.RegionError is null) <= MaxPending, "what is beyond the bound is refused");
+                () => asked.Count(a => !a.IsCompleted || a.Result.RegionError is null) <= MaxPending,
+                "what is beyond the bound is refused");
             var refused = asked.Where(a => a.IsCompleted).Select(a => a.Result).Where(a => a.RegionError is not null);
             Assert.All(refused.Where(a => a.RegionError.Kind() == RegionErrorKind.ServerIsBusy), AsksToWait);
             await QueuesAreWithinTheirBoundsAsync(cluster);
@@ -132,7 +133,9 @@ public sealed class OverloadTests
         Assert.InRange(answers.Count(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy), 1, Requests);
     }
 
-    /// <summary>Hundreds of callers repeat refused requests without a pause. The managed heap must not grow over many thousands of requests.</summary>
+    /// <summary>
+    /// Hundreds of callers repeat refused requests without a pause. The managed heap must not grow over many thousands of requests.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Memory_does_not_grow_under_lasting_overload()
@@ -217,7 +220,8 @@ public sealed class OverloadTests
             Assert.InRange(services.Queues.Reading.Most, 0, 2 * MaxRequests);
             // Raft limits the messages in flight to each of the two followers. Each message may have a response.
             Assert.InRange(services.Queues.Linking.Most, 0, 4 * services.PeerConfig.Raft.MaxInflightMessages);
-            // A peer has one journal write at a time, and log compaction adds a snapshot and a deletion. On PD's node, PD writes to the journal, too.
+            // A peer has one journal write at a time, and log compaction adds a snapshot and a deletion. On PD's node, PD writes to the
+            // journal, too.
             Assert.InRange(services.Engines.Journal.Statistics.LargestBatch, 0, 32);
             foreach (var peer in await node.PeersAsync())
             {

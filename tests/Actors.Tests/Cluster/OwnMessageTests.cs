@@ -65,12 +65,15 @@ public sealed class OwnMessageTests
     {
         public override int Identifier => 2000;
 
-        public override string Manifest(object o) => o is AddItem ? "add" : throw new ArgumentException($"{o.GetType()} is no message of carts");
+        public override string Manifest(object o) =>
+            o is AddItem ? "add" : throw new ArgumentException($"{o.GetType()} is no message of carts");
 
         public override byte[] ToBinary(object obj) => JsonSerializer.SerializeToUtf8Bytes((AddItem)obj);
 
         public override object FromBinary(byte[] bytes, string manifest) =>
-            manifest == "add" ? JsonSerializer.Deserialize<AddItem>(bytes)! : throw new SerializationException($"unknown manifest {manifest}");
+            manifest == "add"
+                ? JsonSerializer.Deserialize<AddItem>(bytes)!
+                : throw new SerializationException($"unknown manifest {manifest}");
     }
 
     private sealed class Echo : ReceiveActor

@@ -55,7 +55,8 @@ public sealed class ReaderTests
         var leader = await cluster.LeaderOfAsync("a");
         var services = leader.Node.Tikv.Node!.Services!;
         using var release = new ManualResetEventSlim();
-        var searches = Enumerable.Range(0, services.Settings.Store.PointReaders).Select(_ => new HeldSearch(leader.Status, release)).ToList();
+        var searches = Enumerable.Range(0, services.Settings.Store.PointReaders)
+            .Select(_ => new HeldSearch(leader.Status, release)).ToList();
         try
         {
             // One search for each reader of gets.

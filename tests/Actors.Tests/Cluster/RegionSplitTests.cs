@@ -137,7 +137,8 @@ public sealed class RegionSplitTests
             async () => (await cluster.Client.AskAsync<RawPutResponse>(put))?.RegionError?.DiskFull is not null, "the write is refused");
         var delete = await cluster.Client.SendAsync<RawDeleteResponse>(() => new RawDeleteRequest { Key = TestClient.Key("a") });
         Assert.Null(delete.RegionError);
-        var stats = await Eventually.NotNullAsync(async () => await StatsAsync(cluster) is { Capacity: > 0 } known ? known : null, "PD knows the disk");
+        var stats = await Eventually.NotNullAsync(
+            async () => await StatsAsync(cluster) is { Capacity: > 0 } known ? known : null, "PD knows the disk");
         Assert.Equal(0ul, stats.Available);
     }
 

@@ -211,7 +211,8 @@ public sealed class RequestTests(ThreeNodes shared)
         for (var round = 0; round < 5; round++)
         {
             var before = round == 0 ? null : $"{round - 1}";
-            var results = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => Client.CompareAndSwapAsync(Own("counter"), before, $"{round}")));
+            var results = await Task.WhenAll(
+                Enumerable.Range(0, 8).Select(_ => Client.CompareAndSwapAsync(Own("counter"), before, $"{round}")));
             Assert.Equal(1, results.Count(r => r is true));
         }
 

@@ -6,8 +6,8 @@ using TiKvActors.Actors.Serialization;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Tests that Akka.Remote connects nodes again after a restart. With <c>use-passive-connections</c>, after about one restart in fifty, two nodes never
-/// received each other's messages again (docs/internals/adr/0008-akka-net.md).
+/// Tests that Akka.Remote connects nodes again after a restart. With <c>use-passive-connections</c>, after about one restart in fifty, two
+/// nodes never received each other's messages again (docs/internals/adr/0008-akka-net.md).
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class RestartedNodeTests
@@ -65,7 +65,8 @@ public sealed class RestartedNodeTests
     {
         public Caller(int port, IReadOnlyList<int> ports, ConcurrentDictionary<(int From, int To), int> heard)
         {
-            var others = ports.Where(p => p != port).Select(p => Context.ActorSelection($"akka.tcp://tikv@127.0.0.1:{p}/user/caller")).ToList();
+            var others = ports.Where(p => p != port)
+                .Select(p => Context.ActorSelection($"akka.tcp://tikv@127.0.0.1:{p}/user/caller")).ToList();
             Receive<string>(_ => others.ForEach(o => o.Tell(port)));
             Receive<int>(from => heard[(from, port)] = 1);
         }

@@ -55,7 +55,8 @@ public sealed class SchedulingTests
     public async Task Snapshot_is_no_faster_than_its_sender_and_its_receiver_allow(bool limitsSender)
     {
         await using var cluster = await TestCluster.StartAsync(
-            2, "tikv.storage.snapshot-chunk-size = 50000", c => c.Node(limitsSender ? 1 : 2).Config += "\ntikv.snapshot.max-rate = 100000", later: 1);
+            2, "tikv.storage.snapshot-chunk-size = 50000",
+            c => c.Node(limitsSender ? 1 : 2).Config += "\ntikv.snapshot.max-rate = 100000", later: 1);
         for (var i = 0; i < 40; i++)
             await cluster.Client.PutAsync($"{i}", new string('v', 10_000));
         cluster.Node(2).Start();
@@ -63,9 +64,11 @@ public sealed class SchedulingTests
         cluster.Node(2).Tikv.FailPoints.Set(FailPoints.StagingBegun, () => times.Enqueue(watch.Elapsed));
         cluster.Node(2).Tikv.FailPoints.Set(FailPoints.SnapshotStaged, () => times.Enqueue(watch.Elapsed));
         await Eventually.TrueAsync(
-            async () => (await cluster.Client.AskPdAsync<SetReplicasResponse>(new SetReplicasRequest { Replicas = 2 })).Header.Error is null,
+            async () =>
+                (await cluster.Client.AskPdAsync<SetReplicasResponse>(new SetReplicasRequest { Replicas = 2 })).Header.Error is null,
             "PD wants a replica on the new store");
-        await Eventually.TrueAsync(() => cluster.Node(2).Checksums().Values.Any(c => c.Sum.TotalBytes > 400_000), "the new store has the data");
+        await Eventually.TrueAsync(
+            () => cluster.Node(2).Checksums().Values.Any(c => c.Sum.TotalBytes > 400_000), "the new store has the data");
         Assert.InRange(times.Last() - times.First(), TimeSpan.FromSeconds(3), TimeSpan.MaxValue);
     }
 
@@ -73,7 +76,8 @@ public sealed class SchedulingTests
     [Trait("Tier", "Full")]
     public async Task Store_that_is_down_for_too_long_is_replaced_without_an_administrator()
     {
-        await using var cluster = await TestCluster.StartAsync(4, "tikv.pd { store-disconnect-time = 3s, max-store-down-time = 5s }", later: 1);
+        await using var cluster = await TestCluster.StartAsync(
+            4, "tikv.pd { store-disconnect-time = 3s, max-store-down-time = 5s }", later: 1);
         await using var load = new WriteLoad(cluster.Client);
         await load.ProgressAsync(50);
         await cluster.Client.SplitAsync("h");

@@ -177,7 +177,8 @@ public sealed class StoreRemovalTests
         cluster.Client.Asks = n => n.Number != 1;
         var node = cluster.Node(1);
         var storeId = node.StoreId;
-        // Writes pause until the store is removed. After that, the other nodes still believe that it leads the region, and have to find the new leader.
+        // Writes pause until the store is removed. After that, the other nodes still believe that it leads the region, and have to find the
+        // new leader.
         if ((await cluster.LeaderOfAsync("a")).Status.Region.Peers.Any(p => p.StoreId == storeId))
             await cluster.MoveLeadershipAsync("a", node);
         await load.ProgressAsync(50);
@@ -194,7 +195,8 @@ public sealed class StoreRemovalTests
             async () => (await cluster.Node(2).System.ActorSelection("/user/tikv/members").Ask<MetaMembersResponse>(
                 MemberChanges.Remove(1), TimeSpan.FromSeconds(20))).Verdict == Verdict.Accepted,
             "the member is removed");
-        Assert.DoesNotContain("also contains member", await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)), StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "also contains member", await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)), StringComparison.Ordinal);
         load.Resume();
         await load.ProgressAsync(50);
 

@@ -20,7 +20,8 @@ public sealed class StrangerTests
                 && line.Contains($"{there}", StringComparison.Ordinal) && line.Contains(stray.DataDirectory, StringComparison.Ordinal)),
             () => $"the store names clusters {here} and {there}: {string.Join('\n', stray.Log.Lines)}");
         // The stray store still serves its own cluster, but this cluster has not registered it.
-        Assert.Equal([cluster.Node(1).StoreId], (await cluster.Client.RegionsAsync()).SelectMany(r => r.Region_.Peers).Select(p => p.StoreId));
+        Assert.Equal(
+            [cluster.Node(1).StoreId], (await cluster.Client.RegionsAsync()).SelectMany(r => r.Region_.Peers).Select(p => p.StoreId));
     }
 
     [Fact]

@@ -11,8 +11,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// A minimal client: an actor system that sends protocol messages to any running node, which routes them to the region's leader. After a failure, it
-/// repeats a request on the next running node if the request had no effect, or if a repetition does no harm.
+/// A minimal client: an actor system that sends protocol messages to any running node, which routes them to the region's leader. After a
+/// failure, it repeats a request on the next running node if the request had no effect, or if a repetition does no harm.
 /// </summary>
 internal sealed class TestClient(ActorSystem system, TestCluster cluster)
 {
@@ -22,7 +22,9 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
 
     public ActorSystem System => system;
 
-    /// <summary>Selects the nodes that get requests. Tests that crash nodes exclude them, because requests to a crashed node only time out.</summary>
+    /// <summary>
+    /// Selects the nodes that get requests. Tests that crash nodes exclude them, because requests to a crashed node only time out.
+    /// </summary>
     public Func<TestNode, bool> Asks { get; set; } = _ => true;
 
     public static ByteString Key(string key) => _keys.ToRequestKey(Encoding.UTF8.GetBytes(key));
@@ -104,7 +106,8 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
         }
     }
 
-    public async Task<List<Protocol.Pdpb.Region>> RegionsAsync() => [.. (await AskPdAsync<ScanRegionsResponse>(new ScanRegionsRequest())).Regions];
+    public async Task<List<Protocol.Pdpb.Region>> RegionsAsync() =>
+        [.. (await AskPdAsync<ScanRegionsResponse>(new ScanRegionsRequest())).Regions];
 
     public async Task<T> AskPdAsync<T>(IPdRequest request)
     {

@@ -104,8 +104,8 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops a follower of the first region on a node that does not run PD. Completes when no other peer has the log entries that the follower
-    /// lacks, so that it needs a snapshot.
+    /// Stops a follower of the first region on a node that does not run PD. Completes when no other peer has the log entries that the
+    /// follower lacks, so that it needs a snapshot.
     /// </summary>
     public async Task<TestNode> LoseFollowerAsync(WriteLoad load)
     {
@@ -145,8 +145,8 @@ internal sealed class TestCluster : IAsyncDisposable
         $"tikv.meta.members = [{string.Join(", ", ports.Select((port, i) => $"\"{i + 1}@127.0.0.1:{port}\""))}]";
 
     /// <summary>
-    /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from which the system takes ports for
-    /// outgoing connections: a port must still be free when a stopped node returns to it.
+    /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from which the system
+    /// takes ports for outgoing connections: a port must still be free when a stopped node returns to it.
     /// </summary>
     public static List<int> FreePorts(int count)
     {

@@ -77,7 +77,9 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
         Started?.Invoke();
     }
 
-    /// <param name="handsOver">Whether the node transfers its leaderships first. Otherwise, other nodes have to elect new leaders when it has stopped.</param>
+    /// <param name="handsOver">
+    /// Whether the node transfers its leaderships first. Otherwise, other nodes have to elect new leaders when it has stopped.
+    /// </param>
     public async Task StopAsync(bool handsOver = false)
     {
         if (_system is null)
@@ -93,12 +95,13 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     }
 
     /// <summary>
-    /// Copies the directory as kill -9 would leave it now. Only writes that have already begun may go on meanwhile. They may be missing or torn in
-    /// the copy, because they are not acknowledged yet.
+    /// Copies the directory as kill -9 would leave it now. Only writes that have already begun may go on meanwhile. They may be missing or
+    /// torn in the copy, because they are not acknowledged yet.
     /// </summary>
     public void TakeImage()
     {
-        // Background threads of the engines may still add or remove table files during the copy. Then the copy is inconsistent, and has to be repeated.
+        // Background threads of the engines may still add or remove table files during the copy. Then the copy is inconsistent, and has to
+        // be repeated.
         while (!TryTakeImage())
             Directory.Delete(Image, true);
     }
@@ -125,7 +128,8 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     }
 
     /// <summary>
-    /// Stops the rest of the actor system, and replaces the directory with the image, so that everything since the image was taken is undone.
+    /// Stops the rest of the actor system, and replaces the directory with the image, so that everything since the image was taken
+    /// is undone.
     /// </summary>
     public async Task BecomeImageAsync()
     {
@@ -136,7 +140,9 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
 
     private string Image => directory + ".image";
 
-    /// <summary>Returns all files with their lengths. The length of a log is given as 0, because writes may still be appended to it.</summary>
+    /// <summary>
+    /// Returns all files with their lengths. The length of a log is given as 0, because writes may still be appended to it.
+    /// </summary>
     private List<(string File, long Length)> Files() =>
     [
         .. new DirectoryInfo(directory).GetFiles("*", SearchOption.AllDirectories)

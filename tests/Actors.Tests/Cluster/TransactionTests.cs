@@ -10,8 +10,8 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Sends the messages of transactions directly to the region's leader, as TiKV's clients do. The keys are those of API V1, in a cluster that also has keys
-/// of V2.
+/// Sends the messages of transactions directly to the region's leader, as TiKV's clients do. The keys are those of API V1, in a cluster
+/// that also has keys of V2.
 /// </summary>
 [Collection(nameof(ThreeNodes))]
 public sealed class TransactionTests(ThreeNodes shared)
@@ -72,7 +72,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task One_phase_commit_gets_a_timestamp_above_every_read()
     {
-        // The first transactions fall back to two phases, because the new leader does not know yet at which timestamps the region was read before.
+        // The first transactions fall back to two phases, because the new leader does not know yet at which timestamps the region was
+        // read before.
         await Eventually.TrueAsync(
             async () =>
             {
@@ -104,7 +105,8 @@ public sealed class TransactionTests(ThreeNodes shared)
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
+        await Eventually.TrueAsync(
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
         await CommitPessimisticAsync(first, "k");
         // The key has changed since the second transaction asked for its lock.
         Assert.Equal(first, Assert.Single((await waiting).Errors).Conflict.ConflictTs);
@@ -117,7 +119,8 @@ public sealed class TransactionTests(ThreeNodes shared)
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
+        await Eventually.TrueAsync(
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
         await UnlockAsync(first, "k");
         var conflict = Assert.Single((await waiting).Errors).Conflict;
         Assert.Equal((first, 0ul, Reason.PessimisticRetry), (conflict.ConflictTs, conflict.ConflictCommitTs, conflict.Reason));
@@ -245,7 +248,8 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(first, "a")).Errors);
         Assert.Empty((await LockAsync(second, "b")).Errors);
         var waits = LockAsync(first, "b", waitMs: 20_000);
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the first one waits");
+        await Eventually.TrueAsync(
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the first one waits");
         var refused = Assert.Single((await LockAsync(second, "a", waitMs: 20_000)).Errors).Deadlock;
         Assert.Equal(first, refused.LockTs);
         Assert.Equal([(first, second), (second, first)], refused.WaitChain.Select(w => (w.Txn, w.WaitForTxn)));
@@ -260,7 +264,8 @@ public sealed class TransactionTests(ThreeNodes shared)
         var (first, second) = (await TimestampAsync(), await TimestampAsync());
         Assert.Empty((await LockAsync(first, "a")).Errors);
         var waits = LockAsync(second, "a", waitMs: 20_000);
-        await Eventually.TrueAsync(async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
+        await Eventually.TrueAsync(
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
         await UnlockAsync(second, "a");
         await UnlockAsync(first, "a");
         Assert.Equal(first, Assert.Single((await waits).Errors).Locked.LockVersion);
@@ -284,16 +289,17 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Null((await CommitAsync(start, await TimestampAsync(), key)).Error);
     }
 
-    private Task<PessimisticLockResponse> LockAsync(ulong start, string key, long waitMs = 0, ulong forUpdate = 0) => AskAsync<PessimisticLockResponse>(
-        new PessimisticLockRequest
-        {
-            StartVersion = start,
-            ForUpdateTs = Math.Max(start, forUpdate),
-            PrimaryLock = Key(key),
-            LockTtl = 60_000,
-            WaitTimeout = waitMs,
-            Mutations = { new Mutation { Op = Op.PessimisticLock, Key = Key(key) } },
-        });
+    private Task<PessimisticLockResponse> LockAsync(ulong start, string key, long waitMs = 0, ulong forUpdate = 0) =>
+        AskAsync<PessimisticLockResponse>(
+            new PessimisticLockRequest
+            {
+                StartVersion = start,
+                ForUpdateTs = Math.Max(start, forUpdate),
+                PrimaryLock = Key(key),
+                LockTtl = 60_000,
+                WaitTimeout = waitMs,
+                Mutations = { new Mutation { Op = Op.PessimisticLock, Key = Key(key) } },
+            });
 
     private Task<PrewriteResponse> PrewriteAsync(ulong start, params Mutation[] mutations) => PrewriteAsync(start, _ => { }, mutations);
 

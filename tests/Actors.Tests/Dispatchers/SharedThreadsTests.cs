@@ -21,7 +21,8 @@ public sealed class SharedThreadsTests
     public void Another_thread_helps_if_much_work_waits()
     {
         _work.Take(1000);
-        var helpers = Enumerable.Range(0, 17).Select(i => _work.Add(new Named($"{i}"), gathers: i % 2 == 0, running: i <= 8 ? 1 : 2, now: 1000));
+        var helpers = Enumerable.Range(0, 17)
+            .Select(i => _work.Add(new Named($"{i}"), gathers: i % 2 == 0, running: i <= 8 ? 1 : 2, now: 1000));
         Assert.Equal([8, 16], helpers.Select((helps, i) => (helps, i)).Where(h => h.helps).Select(h => h.i));
     }
 

@@ -99,7 +99,8 @@ public sealed class GatewayTests(OneNode shared)
         if (split)
             await Client.SplitAsync(Own("k06"));
         var keys = await FillAsync(30);
-        // The last value is smaller than the error that replaces it if it does not fit. To make room for that error, earlier values are replaced by errors.
+        // The last value is smaller than the error that replaces it if it does not fit. To make room for that error, earlier values are
+        // replaced by errors.
         await Client.PutAsync(Own("z"), "1");
         var found = new HashSet<ByteString>();
         var left = keys.Append(Key("z")).ToList();

@@ -24,8 +24,10 @@ public sealed class RequestRouterTests : IAsyncLifetime
         var time = new Watch();
         var pd = _system.ActorOf(Props.Create(() => new Late(time)));
         var settings = new GatewaySettings(1, 1, 1, 1, 1, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
-        var router = new RequestRouter(new ActorTransport(_system, pd, settings, clusterId: 1, time: time), APIVersion.V2, TimeSpan.FromSeconds(1));
-        var response = (IRegionResponse)await router.RouteAsync(new RawPutRequest { Key = ByteString.CopyFromUtf8("r") }, maxResponseBytes: 1);
+        var router = new RequestRouter(
+            new ActorTransport(_system, pd, settings, clusterId: 1, time: time), APIVersion.V2, TimeSpan.FromSeconds(1));
+        var response = (IRegionResponse)await router.RouteAsync(
+            new RawPutRequest { Key = ByteString.CopyFromUtf8("r") }, maxResponseBytes: 1);
         Assert.NotEqual(RegionErrorKind.UndeterminedResult, response.RegionError.Kind());
     }
 

@@ -8,7 +8,8 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     private static readonly TimeSpan Long = TimeSpan.FromSeconds(120);
 
     /// <summary>
-    /// The simulation itself throws if a node is in another cluster than that of its incarnation, or forms a cluster without a committed record.
+    /// The simulation itself throws if a node is in another cluster than that of its incarnation, or forms a cluster without a
+    /// committed record.
     /// </summary>
     [Fact]
     public void Nodes_end_in_one_cluster_after_random_faults()

@@ -119,7 +119,9 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         await AreOneClusterAsync(_nodes);
     }
 
-    /// <summary>The group has three voters and a learner. The two running voters are a majority of the voters, but not of all four members.</summary>
+    /// <summary>
+    /// The group has three voters and a learner. The two running voters are a majority of the voters, but not of all four members.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Voters_form_a_cluster_although_a_learner_is_down()
@@ -279,15 +281,16 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     private static Task AreOneClusterAsync(IEnumerable<TestNode> nodes) => AreOneClusterAsync([.. nodes.Select(n => n.System)]);
 
     /// <summary>
-    /// Waits until each node sees exactly these nodes Up, and knows the founder of the cluster incarnation. Before that, they would restart if the
-    /// founder died.
+    /// Waits until each node sees exactly these nodes Up, and knows the founder of the cluster incarnation. Before that, they would restart
+    /// if the founder died.
     /// </summary>
     private static async Task AreOneClusterAsync(IReadOnlyList<ActorSystem> systems)
     {
         var expected = systems.Select(s => $"{AkkaCluster.Get(s).SelfUniqueAddress} Up").Order().ToList();
         await Eventually.TrueAsync(
             () => systems.All(s => Members(s).SequenceEqual(expected)),
-            () => $"{string.Join(", ", expected)} are one cluster: " + string.Join("; ", systems.Select(s => string.Join(", ", Members(s)))));
+            () =>
+                $"{string.Join(", ", expected)} are one cluster: " + string.Join("; ", systems.Select(s => string.Join(", ", Members(s)))));
         foreach (var system in systems)
             await Eventually.TrueAsync(async () => await IncarnationAsync(system) != 0, "the member knows its incarnation");
     }

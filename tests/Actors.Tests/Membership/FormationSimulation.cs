@@ -4,9 +4,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Tests.Membership;
 
 /// <summary>
-/// Runs nodes with a <see cref="ClusterFormation"/> each, in virtual time and from one random number generator. Around them is a model of what they
-/// rely on: a network that loses, delays and repeats messages; the meta group as a register that needs a majority, with leaders that may be
-/// outdated and writes whose outcome stays unknown; and Akka's membership with its joins, welcomes, gossip and removals.
+/// Runs nodes with a <see cref="ClusterFormation"/> each, in virtual time and from one random number generator. Around them is a model of
+/// what they rely on: a network that loses, delays and repeats messages; the meta group as a register that needs a majority, with leaders
+/// that may be outdated and writes whose outcome stays unknown; and Akka's membership with its joins, welcomes, gossip and removals.
 /// </summary>
 internal sealed class FormationSimulation
 {
@@ -113,8 +113,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Injects random faults for a time: nodes stop, start, pause, leave or are removed, and the network loses messages or is partitioned. Afterwards the
-    /// network works again and paused nodes resume, but stopped nodes stay stopped.
+    /// Injects random faults for a time: nodes stop, start, pause, leave or are removed, and the network loses messages or is partitioned.
+    /// Afterwards the network works again and paused nodes resume, but stopped nodes stay stopped.
     /// </summary>
     public void Trouble(TimeSpan time)
     {
@@ -288,8 +288,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Removes a node as a split brain resolver may do at any time. The other members learn of it by gossip, and so does the node if it can be
-    /// reached.
+    /// Removes a node as a split brain resolver may do at any time. The other members learn of it by gossip, and so does the node if it can
+    /// be reached.
     /// </summary>
     private void Remove(Node node)
     {
@@ -391,8 +391,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Passes an input to a node, and carries out the actions that the node's <see cref="ClusterFormation"/> requests. If the node is paused, the input
-    /// waits until it resumes. If the actor system with this id has stopped, the input is dropped.
+    /// Passes an input to a node, and carries out the actions that the node's <see cref="ClusterFormation"/> requests. If the node is
+    /// paused, the input waits until it resumes. If the actor system with this id has stopped, the input is dropped.
     /// </summary>
     private void In(Node node, SystemAddress id, Action action)
     {
@@ -507,7 +507,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Returns whether all running members of the cluster list this system. Akka's leader makes a member Up when all reachable members have the same state.
+    /// Returns whether all running members of the cluster list this system. Akka's leader makes a member Up when all reachable members have
+    /// the same state.
     /// </summary>
     private bool AllKnow(SystemAddress id, Cluster cluster) =>
         _nodes.Where(n => n.IsRunning && n.Cluster == cluster && n.IsMember).All(n => n.Members.Contains(id));

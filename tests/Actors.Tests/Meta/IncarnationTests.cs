@@ -7,7 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>
-/// Tests a persistent actor on the replicated journal of three nodes. Its incarnations run on different nodes, some of them at the same time.
+/// Tests a persistent actor on the replicated journal of three nodes. Its incarnations run on different nodes,
+/// some of them at the same time.
 /// </summary>
 public sealed class IncarnationTests : IAsyncLifetime
 {
@@ -17,7 +18,9 @@ public sealed class IncarnationTests : IAsyncLifetime
 
     public IncarnationTests() => _nodes.Start();
 
-    /// <summary>Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its calls time out.</summary>
+    /// <summary>
+    /// Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its calls time out.
+    /// </summary>
     public Task InitializeAsync() => Eventually.TrueAsync(() => Counter.Start(_nodes[0].System).StartsAsync(), "the group is founded");
 
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
@@ -41,8 +44,8 @@ public sealed class IncarnationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// The new incarnation finds no snapshot, so it needs all events. Before it reads them, the old incarnation saves a snapshot and deletes the events
-    /// that the snapshot covers.
+    /// The new incarnation finds no snapshot, so it needs all events. Before it reads them, the old incarnation saves a snapshot and
+    /// deletes the events that the snapshot covers.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -52,7 +55,8 @@ public sealed class IncarnationTests : IAsyncLifetime
         for (var i = 1; i <= 5; i++)
             await old.AddAsync(i);
         var snapshots = Akka.Persistence.Persistence.Instance.Apply(_nodes[1].System).SnapshotStoreFor(Counter.SnapshotPlugin);
-        var loaded = await snapshots.Ask<LoadSnapshotResult>(new LoadSnapshot(Counter.Id, SnapshotSelectionCriteria.Latest, long.MaxValue), Patience);
+        var loaded = await snapshots.Ask<LoadSnapshotResult>(
+            new LoadSnapshot(Counter.Id, SnapshotSelectionCriteria.Latest, long.MaxValue), Patience);
         Assert.Null(loaded.Snapshot);
         await old.SaveAndDeleteAsync();
         await old.AddAsync(6);
@@ -89,7 +93,9 @@ public sealed class IncarnationTests : IAsyncLifetime
         Assert.Equal(Enumerable.Range(1, expected), await Counter.Start(_nodes[2].System).StateAsync());
     }
 
-    /// <summary>Without a majority, the outcome of a write is unknown, and the actor stops. Its successor recovers the event if it was stored.</summary>
+    /// <summary>
+    /// Without a majority, the outcome of a write is unknown, and the actor stops. Its successor recovers the event if it was stored.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Incarnation_stops_without_a_majority_and_its_successor_recovers_what_is_stored()
@@ -106,7 +112,9 @@ public sealed class IncarnationTests : IAsyncLifetime
         Assert.True(state is [1] or [1, 2], $"[{string.Join(", ", state)}]");
     }
 
-    /// <summary>One incarnation of a persistent actor that stores numbers. Reports the failures of the actor, and when it has stopped.</summary>
+    /// <summary>
+    /// One incarnation of a persistent actor that stores numbers. Reports the failures of the actor, and when it has stopped.
+    /// </summary>
     private sealed record Counter(IActorRef Actor, ChannelReader<Exception> Failures, Task Stopped)
     {
         public const string Id = "counter";
@@ -170,7 +178,8 @@ public sealed class IncarnationTests : IAsyncLifetime
                 Command<SaveAndDelete>(_ =>
                 {
                     _waiting = Sender;
-                    SaveSnapshot(new PlacementSnapshot { Regions = { _numbers.Select(n => new Protocol.Metapb.Region { Id = (ulong)n }) } });
+                    SaveSnapshot(
+                        new PlacementSnapshot { Regions = { _numbers.Select(n => new Protocol.Metapb.Region { Id = (ulong)n }) } });
                 });
                 Command<SaveSnapshotSuccess>(saved => DeleteMessages(saved.Metadata.SequenceNr));
                 Command<DeleteMessagesSuccess>(_ => _waiting.Tell(new Done()));

@@ -34,7 +34,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
 
-    /// <summary>The new member waits until it is added. It receives everything that was written before, and counts towards the majority.</summary>
+    /// <summary>
+    /// The new member waits until it is added. It receives everything that was written before, and counts towards the majority.
+    /// </summary>
     [Fact]
     public async Task Fourth_member_is_added_while_writes_and_PD_continue()
     {
@@ -108,7 +110,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// A member that returns with the same id and an empty directory is refused for ever. A member with another id takes its place, at its address.
+    /// A member that returns with the same id and an empty directory is refused for ever. A member with another id takes its place,
+    /// at its address.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -164,8 +167,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Only one member of the original configuration is left, and it is stopped, too. The members that were added later are a majority, and nodes
-    /// with the original member list find them.
+    /// Only one member of the original configuration is left, and it is stopped, too. The members that were added later are a majority, and
+    /// nodes with the original member list find them.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -230,7 +233,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of its members are stopped.
+    /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of its members
+    /// are stopped.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -320,7 +324,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// No member was ever added or removed, so the group has no table of members yet. The other members' configured lists name the old address.
+    /// No member was ever added or removed, so the group has no table of members yet. The other members' configured lists name the
+    /// old address.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -335,15 +340,16 @@ public sealed class MemberChangeTests : IAsyncLifetime
         moved.Port = port;
         moved.Start();
         await Eventually.TrueAsync(
-            async () => (await ListAsync(_nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member && member.Address == moved.Tikv.Address,
+            async () =>
+                (await ListAsync(_nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member && member.Address == moved.Tikv.Address,
             "the other members find it");
         await WriteAsync(moved, 1);
         await AllAreEqualAsync(_nodes);
     }
 
     /// <summary>
-    /// Two of the three members move. The group's table of members names their old addresses, and only a majority can change it, so they have to find
-    /// each other first.
+    /// Two of the three members move. The group's table of members names their old addresses, and only a majority can change it, so they
+    /// have to find each other first.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -360,7 +366,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         {
             list = list.Replace($":{node.Port}\"", $":{port}\"", StringComparison.Ordinal);
             node.Port = port;
-            // Whether this file was written before the node stopped depends on timing, so delete it. The table is stored in the engine, too.
+            // Whether this file was written before the node stopped depends on timing, so delete it. The table is stored in the engine,
+            // too.
             File.Delete(Path.Combine(node.DataDirectory, "members"));
         }
 
@@ -369,7 +376,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         _nodes.Start();
         await WriteAsync(_nodes[0], 1);
         await Eventually.TrueAsync(
-            async () => (await ListAsync(_nodes[2]))?.Take(3).Select(m => m.Address).SequenceEqual(_nodes.Select(n => n.Tikv.Address)) == true,
+            async () =>
+                (await ListAsync(_nodes[2]))?.Take(3).Select(m => m.Address).SequenceEqual(_nodes.Select(n => n.Tikv.Address)) == true,
             "the table names the new addresses");
         await AllAreEqualAsync(_nodes);
     }

@@ -57,7 +57,9 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         Assert.Equal([1, 2, 3], (await Replay(Id)).Numbers);
     }
 
-    /// <summary>The remaining events continue from the snapshot. Applied to the state without the snapshot, they would give a wrong result.</summary>
+    /// <summary>
+    /// The remaining events continue from the snapshot. Applied to the state without the snapshot, they would give a wrong result.
+    /// </summary>
     [Fact]
     public async Task Recovery_fails_if_its_events_were_replaced_by_a_snapshot_that_it_has_not_loaded()
     {
@@ -70,7 +72,8 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         await HoldsAlsoAfterReopening(async () =>
         {
             foreach (var from in new[] { 0, 1, 4 })
-                Assert.Contains("were deleted while it recovered", (await Assert.ThrowsAsync<MetaGroupException>(() => Replay(Id, from))).Message);
+                Assert.Contains(
+                    "were deleted while it recovered", (await Assert.ThrowsAsync<MetaGroupException>(() => Replay(Id, from))).Message);
             Assert.Equal([5], (await Replay(Id, 5)).Numbers);
         });
     }
@@ -84,7 +87,8 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
             Events = { new MetaEvent { SequenceNr = 1, SerializerId = 1000, SerializerManifest = "xXX", Payload = ByteString.Empty } },
         };
         await MetaClient.Get(System).ExecuteAsync(Id, new MetaCommand { AppendEvents = append });
-        await HoldsAlsoAfterReopening(async () => Assert.Contains("xXX", (await Assert.ThrowsAnyAsync<Exception>(() => Replay(Id))).ToString()));
+        await HoldsAlsoAfterReopening(
+            async () => Assert.Contains("xXX", (await Assert.ThrowsAnyAsync<Exception>(() => Replay(Id))).ToString()));
     }
 
     public override Task InitializeAsync() => Task.CompletedTask;

@@ -23,7 +23,9 @@ internal static class PdNodes
         return node.System.ActorOf(Pd.Props(settings.Pd with { Config = config }, PdRandom.Secure));
     }
 
-    /// <summary>Sends a request until PD serves and answers it. PD may execute the request more than once, so a repetition must do no harm.</summary>
+    /// <summary>
+    /// Sends a request until PD serves and answers it. PD may execute the request more than once, so a repetition must do no harm.
+    /// </summary>
     public static Task<T> AskPdAsync<T>(this ICanTell pd, IPdRequest request) where T : class, IPdResponse => Eventually.NotNullAsync(
         async () =>
         {

@@ -55,7 +55,10 @@ public sealed class PdTimestampTests : IAsyncLifetime
     {
         var pd = _nodes[0].StartPd();
         await pd.TimestampAsync(await pd.ClusterIdAsync());
-        var read = new MetaQuery { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId } };
+        var read = new MetaQuery
+        {
+            ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId },
+        };
         foreach (var node in _nodes)
         {
             var group = MetaClient.Get(node.System);
@@ -122,7 +125,8 @@ public sealed class PdTimestampTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// The safe point was set while PD's clock was an hour ahead. No timestamp was issued at that time, so the persisted timestamp window does not cover it.
+    /// The safe point was set while PD's clock was an hour ahead. No timestamp was issued at that time, so the persisted timestamp window
+    /// does not cover it.
     /// </summary>
     [Fact]
     public async Task Timestamps_start_above_the_transaction_safe_point()

@@ -10,7 +10,8 @@ public sealed class RegionLogTests
     public void Decisions_of_the_Raft_node_are_logged_at_debug_level_only(LogLevel level, bool isLogged)
     {
         var log = new LinesLog(level);
-        new RegionLog(log).RaftDecided(1, 11, new RaftEvent(RaftEventKind.CampaignRefused, "reason", new SoftState(0, RaftRole.Follower, 6), 0, null));
+        new RegionLog(log)
+            .RaftDecided(1, 11, new RaftEvent(RaftEventKind.CampaignRefused, "reason", new SoftState(0, RaftRole.Follower, 6), 0, null));
         Assert.Equal(isLogged, log.Lines.Count > 0);
     }
 

@@ -11,7 +11,8 @@ public sealed class PlacementShardsTests
     private static readonly PlacementShards _four = new(4);
 
     /// <summary>
-    /// Keys of a few different bytes, with lengths around that of the prefix, so that many pairs of keys are in the same shard or only just in different ones.
+    /// Keys of a few different bytes, with lengths around that of the prefix, so that many pairs of keys are in the same shard or only just
+    /// in different ones.
     /// </summary>
     private static readonly Gen<byte[]> _keys =
         Gen.Choose(0, 7).SelectMany(length => Gen.Elements<byte>(0, 1, (byte)'a', 0x7F, 0x80, 0xFE, 0xFF).ArrayOf(length));

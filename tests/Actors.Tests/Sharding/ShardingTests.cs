@@ -15,7 +15,9 @@ using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Tests.Sharding;
 
-/// <summary>Tests the carts of the documentation on three nodes that each lead a region, and with a client node that hosts no carts.</summary>
+/// <summary>
+/// Tests the carts of the documentation on three nodes that each lead a region, and with a client node that hosts no carts.
+/// </summary>
 public sealed partial class ShardingTests : IAsyncLifetime
 {
     private const string CoordinatorId = "/system/sharding/cartCoordinator/singleton/coordinator";
@@ -114,7 +116,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
         // The new coordinator continues the journal of the old one.
         Assert.True(await HighestEventAsync(second) > recorded);
 
-        // The stopped node returns and leads a region again. New carts start on it, but existing carts stay where they are: only a requested move moves a cart.
+        // The stopped node returns and leads a region again. New carts start on it, but existing carts stay where they are: only a
+        // requested move moves a cart.
         first.Start();
         await AreMembersAsync(4);
         await LeadsAsync("ann", first);
@@ -186,7 +189,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Adds an item to a cart. Repeats the message if there is no answer, because a message to a stopped node is lost. A cart counts a repeated item once.
+    /// Adds an item to a cart. Repeats the message if there is no answer, because a message to a stopped node is lost. A cart counts a
+    /// repeated item once.
     /// </summary>
     private async Task<(string Node, int Items)> AddAsync(string customer, ActorSystem from)
     {

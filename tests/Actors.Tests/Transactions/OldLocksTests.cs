@@ -33,7 +33,8 @@ public sealed class OldLocksTests
     public async Task Locks_of_a_live_transaction_stay_when_its_abandoned_locks_are_rolled_back()
     {
         var transaction = new LiveTransaction();
-        await new OldLocks(transaction, APIVersion.V1).ResolveAsync([LockOn(_gaveUp, _gaveUp), LockOn(_primary, _primary)], now: ulong.MaxValue);
+        await new OldLocks(transaction, APIVersion.V1)
+            .ResolveAsync([LockOn(_gaveUp, _gaveUp), LockOn(_primary, _primary)], now: ulong.MaxValue);
         Assert.Equal([_gaveUp], transaction.RolledBack);
     }
 

@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client.Tests.Matrix;
 
 /// <summary>
-/// Each scene has one trouble: broken connections, lost responses, late requests, region splits, other clients that meet a commit's locks, or an
-/// unavailable PD or node. In each scene the caller cancels, or the deadline expires, at every point at which the call reads the time, starts a
-/// timer or uses the transport. <see cref="Scene"/> checks what must hold in any case.
+/// Each scene has one trouble: broken connections, lost responses, late requests, region splits, other clients that meet a commit's locks,
+/// or an unavailable PD or node. In each scene the caller cancels, or the deadline expires, at every point at which the call reads the
+/// time, starts a timer or uses the transport. <see cref="Scene"/> checks what must hold in any case.
 /// </summary>
 public class InterruptionMatrixTests
 {
@@ -94,7 +94,8 @@ public class InterruptionMatrixTests
     {
         var cases = new TheoryData<string, string, string>();
         foreach (var operation in Operation.All.Append(Operation.PessimisticCommit).Where(o => o.Regions > 0))
-            foreach (var trouble in _troubles.Keys.Concat(operation is { IsWrite: true, Transaction: not null } ? _troublesOfCommits.Keys : []))
+            foreach (var trouble in _troubles.Keys.Concat(
+                operation is { IsWrite: true, Transaction: not null } ? _troublesOfCommits.Keys : []))
                 foreach (var time in trouble == "none" ? ["always"] : _times.Keys.ToArray())
                     cases.Add(operation.Name, trouble, time);
         return cases;
@@ -102,7 +103,8 @@ public class InterruptionMatrixTests
 
     [Theory]
     [MemberData(nameof(Cases))]
-    public void Call_gives_a_correct_result_when_a_fault_coincides_with_cancellation_or_the_deadline(string name, string trouble, string time)
+    public void Call_gives_a_correct_result_when_a_fault_coincides_with_cancellation_or_the_deadline(
+        string name, string trouble, string time)
     {
         var operation = Operation.Of(name);
         var points = Scene.Run(operation, Troubled(trouble, time)).Points;
@@ -177,7 +179,8 @@ public class InterruptionMatrixTests
     }
 
     /// <summary>
-    /// Chooses the first 100 points, which are all points of an ordinary run, and up to 30 later ones of a run that retries until its deadline.
+    /// Chooses the first 100 points, which are all points of an ordinary run, and up to 30 later ones of a run that retries until
+    /// its deadline.
     /// </summary>
     private static IEnumerable<int> Choose(int points) =>
         Enumerable.Range(1, Math.Min(points, 100))

@@ -10,7 +10,9 @@ internal sealed record Operation(
     string Name, int Regions, bool IsWrite, bool IsConditional, Func<ClusterConnection, CancellationToken, Task> Invoke,
     Action<FakeCluster> Check)
 {
-    /// <summary>The keys that the transaction writes, either all or none; empty for a snapshot. Null for operations without a transaction.</summary>
+    /// <summary>
+    /// The keys that the transaction writes, either all or none; empty for a snapshot. Null for operations without a transaction.
+    /// </summary>
     public string[]? Transaction { get; init; }
 
     /// <summary>Whether one-phase and async commits are impossible.</summary>
@@ -71,8 +73,8 @@ internal sealed record Operation(
     ];
 
     /// <summary>
-    /// A pessimistic commit. It is not in <see cref="All"/>, because its first request only locks a key: a lost response to it does not make the outcome
-    /// undetermined.
+    /// A pessimistic commit. It is not in <see cref="All"/>, because its first request only locks a key: a lost response to it does not
+    /// make the outcome undetermined.
     /// </summary>
     public static Operation PessimisticCommit { get; } =
         Commit("pessimistic commit", 2, ["a", "x"], new TransactionOptions { Pessimistic = true });

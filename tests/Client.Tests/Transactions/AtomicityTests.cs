@@ -20,8 +20,8 @@ public class AtomicityTests
     private static Task<IRegionResponse?> Never => new TaskCompletionSource<IRegionResponse?>().Task;
 
     /// <summary>
-    /// Key x is only checked, so it gets no lock. A reader that finds all locks of an async commit considers the transaction committed, so a transaction
-    /// with such a check must not use async commit.
+    /// Key x is only checked, so it gets no lock. A reader that finds all locks of an async commit considers the transaction committed, so
+    /// a transaction with such a check must not use async commit.
     /// </summary>
     [Fact]
     public async Task Transaction_with_a_failed_check_is_not_committed_by_a_reader_that_finds_its_locks()
@@ -42,8 +42,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// Another client finds an expired pessimistic lock on a, and a prewritten lock on b. It may remove the pessimistic lock: the transaction can still
-    /// commit if no other transaction writes the key. That must not lead it to roll back the prewritten lock, too.
+    /// Another client finds an expired pessimistic lock on a, and a prewritten lock on b. It may remove the pessimistic lock: the
+    /// transaction can still commit if no other transaction writes the key. That must not lead it to roll back the prewritten lock, too.
     /// </summary>
     [Fact]
     public async Task Rollback_of_an_expired_pessimistic_lock_does_not_abort_a_prewritten_transaction()
@@ -62,7 +62,8 @@ public class AtomicityTests
         var tries = 0;
         _cluster.OnKv = (_, request, _, _) => request switch
         {
-            PrewriteRequest r when r.StartVersion == slow.StartTimestamp => r.Mutations[0].Key == _cluster.TxnKey("b") ? _served : late.Task,
+            PrewriteRequest r when r.StartVersion == slow.StartTimestamp =>
+                r.Mutations[0].Key == _cluster.TxnKey("b") ? _served : late.Task,
             // The other client dies after it has resolved the locks.
             PrewriteRequest when ++tries > 1 => Never,
             _ => _served,
@@ -91,7 +92,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// After a long absence, a client may find no trace of its commit: the value may have been overwritten and its record garbage-collected.
+    /// After a long absence, a client may find no trace of its commit: the value may have been overwritten and its record
+    /// garbage-collected.
     /// </summary>
     [Theory]
     [InlineData(false, typeof(TxnAbortedException))]
@@ -182,7 +184,9 @@ public class AtomicityTests
         await Assert.ThrowsAsync<TxnAbortedException>(() => transaction.LockAsync("a".B()));
     }
 
-    /// <summary>The commit timestamp of a one-phase commit is one above PD's last timestamp, so PD's next timestamp may be equal to it.</summary>
+    /// <summary>
+    /// The commit timestamp of a one-phase commit is one above PD's last timestamp, so PD's next timestamp may be equal to it.
+    /// </summary>
     [Fact]
     public async Task Commit_timestamp_is_above_the_version_that_was_locked()
     {
@@ -206,7 +210,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// A client has read at a timestamp ahead of PD, so one region chooses a commit timestamp above it. The primary's region falls back to two phases.
+    /// A client has read at a timestamp ahead of PD, so one region chooses a commit timestamp above it. The primary's region falls back to
+    /// two phases.
     /// </summary>
     [Fact]
     public async Task Keys_are_committed_with_their_primary_when_only_the_primary_falls_back_to_two_phases()
@@ -248,7 +253,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// A transaction that meets one of the locks looks for the primary's lock. Here the primary was written first, but is the last in key order.
+    /// A transaction that meets one of the locks looks for the primary's lock. Here the primary was written first,
+    /// but is the last in key order.
     /// </summary>
     [Fact]
     public async Task Large_transaction_is_not_rolled_back_while_it_is_still_locking_its_keys()
@@ -272,8 +278,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// The TTL of a lock counts from the start timestamp, so here it would have to exceed the maximum that stores accept. The client sends the maximum
-    /// and lets the store decide whether the transaction is too old.
+    /// The TTL of a lock counts from the start timestamp, so here it would have to exceed the maximum that stores accept. The client sends
+    /// the maximum and lets the store decide whether the transaction is too old.
     /// </summary>
     [Fact]
     public async Task Transaction_that_began_two_days_ago_can_commit()

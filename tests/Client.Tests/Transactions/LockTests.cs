@@ -21,7 +21,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// The commit of two keys in two regions sends two prewrites, and then a commit of the primary key if the stores allow only two-phase commits.
+    /// The commit of two keys in two regions sends two prewrites, and then a commit of the primary key if the stores allow only
+    /// two-phase commits.
     /// </summary>
     public static TheoryData<bool, int, string> Deaths => new()
     {
@@ -75,7 +76,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// Each transaction has locked a key that the other one needs next. Only the expiry of the locks would end the wait, and no time passes here.
+    /// Each transaction has locked a key that the other one needs next. Only the expiry of the locks would end the wait,
+    /// and no time passes here.
     /// </summary>
     [Fact]
     public async Task Commits_of_the_same_keys_do_not_wait_for_each_other()
@@ -172,7 +174,9 @@ public class LockTests
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => transaction.LockAsync("a".B(), Timeout.InfiniteTimeSpan));
     }
 
-    /// <summary>The store does not answer while the request waits for the lock, so the client has no answer yet when its call times out.</summary>
+    /// <summary>
+    /// The store does not answer while the request waits for the lock, so the client has no answer yet when its call times out.
+    /// </summary>
     [Fact]
     public async Task Lock_request_names_the_lock_holder_when_the_call_times_out()
     {
@@ -222,7 +226,9 @@ public class LockTests
         Assert.Contains($"\"a\" is locked by transaction {dead}", timeout.Message);
     }
 
-    /// <summary>TiKV tells every transaction that has waited for a lock to try again, whether or not the key was written in the meantime.</summary>
+    /// <summary>
+    /// TiKV tells every transaction that has waited for a lock to try again, whether or not the key was written in the meantime.
+    /// </summary>
     [Fact]
     public async Task Key_that_was_unlocked_without_a_write_causes_no_conflict()
     {
@@ -279,7 +285,9 @@ public class LockTests
         Assert.Equal("newest", _cluster.TxnValue("a"));
     }
 
-    /// <summary>The leader dies with the lock in its memory, another transaction writes the key, and then a repeated lock request arrives late.</summary>
+    /// <summary>
+    /// The leader dies with the lock in its memory, another transaction writes the key, and then a repeated lock request arrives late.
+    /// </summary>
     [Fact]
     public async Task Lock_of_a_delayed_request_does_not_replace_a_lost_lock()
     {

@@ -17,8 +17,8 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Tests.Transport;
 
 /// <summary>
-/// A gRPC server in this process. One port has the services of a store, of PD and for administration. A handler of the test answers every request.
-/// Each request of a batch is answered as soon as its handler returns.
+/// A gRPC server in this process. One port has the services of a store, of PD and for administration. A handler of the test answers every
+/// request. Each request of a batch is answered as soon as its handler returns.
 /// </summary>
 internal sealed class GrpcServer : IAsyncDisposable
 {
@@ -93,7 +93,8 @@ internal sealed class GrpcServer : IAsyncDisposable
             AskAsync<RawChecksumResponse>(handler, request, context);
 
         public override async Task BatchCommands(
-            IAsyncStreamReader<BatchCommandsRequest> requests, IServerStreamWriter<BatchCommandsResponse> responses, ServerCallContext context)
+            IAsyncStreamReader<BatchCommandsRequest> requests,
+            IServerStreamWriter<BatchCommandsResponse> responses, ServerCallContext context)
         {
             var writing = new SemaphoreSlim(1);
             await foreach (var batch in requests.ReadAllAsync())
@@ -108,7 +109,8 @@ internal sealed class GrpcServer : IAsyncDisposable
             {
                 var answer = await handler(request, context.CancellationToken);
                 await writing.WaitAsync();
-                await responses.WriteAsync(new BatchCommandsResponse { RequestIds = { id }, Responses = { BatchCommandsCases.ToResponse(answer) } });
+                await responses.WriteAsync(
+                    new BatchCommandsResponse { RequestIds = { id }, Responses = { BatchCommandsCases.ToResponse(answer) } });
                 writing.Release();
             }
         }
@@ -126,7 +128,8 @@ internal sealed class GrpcServer : IAsyncDisposable
             AskAsync<GetRegionResponse>(handler, request, context);
 
         public override Task<GetRegionResponse> GetPrevRegion(GetRegionRequest request, ServerCallContext context) =>
-            AskAsync<GetRegionResponse>(handler, new GetPrevRegionRequest { Header = request.Header, RegionKey = request.RegionKey }, context);
+            AskAsync<GetRegionResponse>(
+                handler, new GetPrevRegionRequest { Header = request.Header, RegionKey = request.RegionKey }, context);
 
         public override Task<ScanRegionsResponse> ScanRegions(ScanRegionsRequest request, ServerCallContext context) =>
             AskAsync<ScanRegionsResponse>(handler, request, context);

@@ -13,10 +13,14 @@ namespace TiKvActors.Client.Tests.Transport;
 /// <summary>Tests the transport against a gRPC server in this process.</summary>
 public sealed class GrpcTransportTests : IAsyncLifetime
 {
-    /// <summary>How long a test waits before it fails, as long as <see cref="Eventually"/> does. Only a call that hangs takes so long.</summary>
+    /// <summary>
+    /// How long a test waits before it fails, as long as <see cref="Eventually"/> does. Only a call that hangs takes so long.
+    /// </summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
 
-    /// <summary>The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options of their own.</summary>
+    /// <summary>
+    /// The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options of their own.
+    /// </summary>
     private static readonly TikvClientOptions _options = new() { SilenceTimeout = _patience };
 
     private GrpcServer _server = null!;
@@ -93,7 +97,8 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var lost = transport.SendAsync(_server.Address, Get("held"), delivery, Attempt(cancellation.Token));
         await held.Arrived.Task.WaitAsync(_patience);
         var refused = new Delivery();
-        var busy = await Assert.ThrowsAsync<NodeUnreachableException>(() => transport.SendAsync(_server.Address, Get("k"), refused, Attempt()));
+        var busy = await Assert.ThrowsAsync<NodeUnreachableException>(
+            () => transport.SendAsync(_server.Address, Get("k"), refused, Attempt()));
         Assert.True(busy.IsBusy);
         Assert.False(refused.MayHaveArrived());
 
@@ -189,7 +194,8 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var value = ByteString.CopyFrom(new byte[64 << 20]);
         _handler = (request, _) => Task.FromResult(
             request is RawScanRequest ? new RawScanResponse { Kvs = { new KvPair { Value = value } } } : Echo(request));
-        var scans = Enumerable.Range(0, 4).Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new Delivery(), Attempt())).ToList();
+        var scans = Enumerable.Range(0, 4)
+            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new Delivery(), Attempt())).ToList();
         for (var i = 0; i < 100; i++)
             await GetAsync("k").WaitAsync(_patience);
         foreach (var scan in scans)
@@ -201,14 +207,18 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         var fails = false;
         _handler = (request, _) => Task.FromResult<IMessage>(
-            fails ? throw new RpcException(new Status(StatusCode.Unavailable, "PD does not serve")) : new TsoResponse { Count = ((TsoRequest)request).Count });
+            fails
+                ? throw new RpcException(new Status(StatusCode.Unavailable, "PD does not serve"))
+                : new TsoResponse { Count = ((TsoRequest)request).Count });
         async Task<uint> TakeAsync(uint count) =>
-            ((TsoResponse)await _transport.AskAsync(_server.Address, new TsoRequest { Count = count }, new Delivery(), Attempt()).WaitAsync(_patience)).Count;
+            ((TsoResponse)await _transport.AskAsync(_server.Address, new TsoRequest { Count = count }, new Delivery(), Attempt())
+                .WaitAsync(_patience)).Count;
         Assert.Equal(1u, await TakeAsync(1));
         Assert.Equal(2u, await TakeAsync(2));
         fails = true;
         var refused = await Assert.ThrowsAsync<NodeUnreachableException>(() => TakeAsync(3));
-        Assert.Equal((StatusCode.Unavailable, true), (refused.Status, refused.Message.Contains("PD does not serve", StringComparison.Ordinal)));
+        Assert.Equal(
+            (StatusCode.Unavailable, true), (refused.Status, refused.Message.Contains("PD does not serve", StringComparison.Ordinal)));
         fails = false;
         Assert.Equal(4u, await TakeAsync(4));
     }
@@ -274,7 +284,8 @@ public sealed class GrpcTransportTests : IAsyncLifetime
 
     private static RawGetRequest Get(string key) => new() { Key = ByteString.CopyFromUtf8(key) };
 
-    private static CallAttempt Attempt(CancellationToken cancellation = default) => new(TimeSpan.FromMinutes(1), TimeProvider.System, cancellation);
+    private static CallAttempt Attempt(CancellationToken cancellation = default) =>
+        new(TimeSpan.FromMinutes(1), TimeProvider.System, cancellation);
 
     private static IMessage Echo(IMessage request) => request switch
     {

@@ -79,9 +79,10 @@ public class BenchCheckTests
     public async Task Recorded_transactions_are_checked_for_isolation(int began, string found, int expected, string said)
     {
         using var directory = new TemporaryDirectory();
+        const string Written = """["995 1","1005 2"]""";
         await File.WriteAllTextAsync(directory.File("history"), $$"""
             {"format":"tikv-actors-history","version":2,"process":"p"}
-            {"at":2,"event":"invoke","op":1,"client":1,"do":"txn","began":1,"keys":["a","b"],"values":[null,null],"written":["995 1","1005 2"]}
+            {"at":2,"event":"invoke","op":1,"client":1,"do":"txn","began":1,"keys":["a","b"],"values":[null,null],"written":{{Written}}}
             {"at":3,"event":"ok","op":1}
             {"at":4,"event":"invoke","op":2,"client":2,"do":"txn","began":{{began}},"keys":["a","b"]}
             {"at":5,"event":"ok","op":2,"values":[{{found}}]}
@@ -146,7 +147,8 @@ public class BenchCheckTests
     }
 
     [Theory]
-    [InlineData("--faults kill,flood: must be none, or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle", "--faults", "kill,flood")]
+    [InlineData("--faults kill,flood: must be none, "
+        + "or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle", "--faults", "kill,flood")]
     [InlineData("--seconds 0: must be from 1", "--seconds", "0")]
     [InlineData("/dev/null is empty", "--check-only", "/dev/null")]
     public async Task Invalid_arguments_are_named_with_exit_status_2(string expected, params string[] arguments)

@@ -10,8 +10,8 @@ using Way = TiKvActors.Host.Tests.Networks.TapNetwork.Way;
 namespace TiKvActors.Host.Tests.Networks;
 
 /// <summary>
-/// Tests clusters whose nodes run on separate hosts, while the network between the hosts fails. The clients' host can reach every node, unless a test
-/// cuts it off.
+/// Tests clusters whose nodes run on separate hosts, while the network between the hosts fails. The clients' host can reach every node,
+/// unless a test cuts it off.
 /// </summary>
 [Trait("Tier", "Full")]
 public class NetworkTests(ITestOutputHelper print)
@@ -28,8 +28,8 @@ public class NetworkTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
         var pd = cluster.NodeAt((await cluster.ShowAsync(0)).Pd);
         var others = Enumerable.Range(0, 3).Where(n => n != pd).ToArray();
-        // One load reaches only PD's node, the other one only the remaining nodes. Together they check that timestamps are in order, whichever PD
-        // issues them.
+        // One load reaches only PD's node, the other one only the remaining nodes. Together they check that timestamps are in order,
+        // whichever PD issues them.
         var order = new TimestampOrder();
         await using var load = await ClusterLoad.StartAsync(string.Join(',', others.Select(cluster.PdOf)), order);
         await using var there = await TimestampLoad.StartAsync(cluster.PdOf(pd), order);
@@ -118,15 +118,16 @@ public class NetworkTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
         await cluster.RunAsync("raw", "put", "key", "value");
         Assert.Equal("value", await cluster.RunAsync("raw", "get", "key"));
-        Assert.Equal(3, (await cluster.RunAsync("ctl", "store", "list")).Split('\n').Count(line => line.Contains("up", StringComparison.Ordinal)));
+        Assert.Equal(
+            3, (await cluster.RunAsync("ctl", "store", "list")).Split('\n').Count(line => line.Contains("up", StringComparison.Ordinal)));
     }
 
     [NetworkFact]
     public async Task Region_is_available_on_the_side_of_its_majority_even_if_that_side_loses_the_cluster()
     {
         await using var network = new TapNetwork(5);
-        // At first, only one of the three PD nodes has a store, so the region's replicas are on nodes 0, 3 and 4. Nodes 1 and 2 get their stores
-        // later.
+        // At first, only one of the three PD nodes has a store, so the region's replicas are on nodes 0, 3 and 4. Nodes 1 and 2 get their
+        // stores later.
         await using var cluster = new ServerCluster(5, print, network) { Members = 3, Settings = "--set tikv.pd.initial-stores=3" };
         await Task.WhenAll(
             cluster.Launch(0).ReadyAsync(), cluster.Launch(1, "--role pd").ReadyAsync(), cluster.Launch(2, "--role pd").ReadyAsync(),
@@ -167,11 +168,12 @@ public class NetworkTests(ITestOutputHelper print)
 
         network.Set(0, 1, Way.Cut);
         var repeated = client.Raw.PutAsync(key, "repeated"u8.ToArray());
-        // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between the two, and the slow network
-        // below delays them. The pause keeps them out of the first put's batch.
+        // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between the two, and the slow
+        // network below delays them. The pause keeps them out of the first put's batch.
         await Task.Delay(TimeSpan.FromMilliseconds(100));
         var others = Task.WhenAll(Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000])));
-        // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before the abandoned one would.
+        // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before the abandoned
+        // one would.
         var attempts = new HashSet<int>();
         await Eventually.TrueAsync(
             () =>
@@ -192,7 +194,9 @@ public class NetworkTests(ITestOutputHelper print)
             .Select(c => c.LocalEndPoint.Port);
     }
 
-    /// <summary>The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client recovers by itself.</summary>
+    /// <summary>
+    /// The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client recovers by itself.
+    /// </summary>
     [NetworkFact]
     public async Task Client_that_is_cut_off_or_flaps_causes_no_node_to_be_removed()
     {

@@ -6,8 +6,8 @@ using System.Text;
 namespace TiKvActors.Host.Tests.Networks;
 
 /// <summary>
-/// A network between hosts that each have their own network namespace. Every frame passes through this class, which delivers, delays or drops it.
-/// Tests set this for each direction between two hosts. Host 0 is the namespace of this process.
+/// A network between hosts that each have their own network namespace. Every frame passes through this class, which delivers, delays or
+/// drops it. Tests set this for each direction between two hosts. Host 0 is the namespace of this process.
 /// </summary>
 internal sealed class TapNetwork : IAsyncDisposable
 {
@@ -209,7 +209,9 @@ internal sealed class TapNetwork : IAsyncDisposable
             throw new InvalidOperationException($"ip {arguments}: {error.Trim()}");
     }
 
-    /// <summary>A network device whose frames this process reads and writes, even after the device was moved to another namespace.</summary>
+    /// <summary>
+    /// A network device whose frames this process reads and writes, even after the device was moved to another namespace.
+    /// </summary>
     private sealed class Tap : IDisposable
     {
         private const int ReadWrite = 2;
@@ -241,7 +243,9 @@ internal sealed class TapNetwork : IAsyncDisposable
             return poll(ref wanted, 1, (int)patience.TotalMilliseconds) > 0 ? Math.Max(0, (int)read(_file, buffer, buffer.Length)) : 0;
         }
 
-        /// <summary>Sends a frame to the device. If the device is down or its queue is full, the frame is lost, as on any network.</summary>
+        /// <summary>
+        /// Sends a frame to the device. If the device is down or its queue is full, the frame is lost, as on any network.
+        /// </summary>
         public void Write(ReadOnlySpan<byte> frame) => _ = write(_file, frame.ToArray(), frame.Length);
 
         public void Dispose() => _ = close(_file);

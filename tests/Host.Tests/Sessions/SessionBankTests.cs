@@ -11,8 +11,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Host.Tests.Sessions;
 
 /// <summary>
-/// Transfers money by messages to random nodes. Some owners don't wait for the response to their commit, and one node is killed. In the end, the
-/// balance of every account must match the outcomes that the owners were told.
+/// Transfers money by messages to random nodes. Some owners don't wait for the response to their commit, and one node is killed. In the
+/// end, the balance of every account must match the outcomes that the owners were told.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class SessionBankTests(ITestOutputHelper print)
@@ -41,7 +41,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference)));
         try
         {
-            _routers = [.. Enumerable.Range(0, 3).Select(n => system.ActorSelection($"akka.tcp://tikv@{cluster.AddressOf(n)}/user/tikv/txn"))];
+            _routers =
+                [.. Enumerable.Range(0, 3).Select(n => system.ActorSelection($"akka.tcp://tikv@{cluster.AddressOf(n)}/user/tikv/txn"))];
             await client.RunAsync(async opening =>
             {
                 for (var account = 0; account < Accounts; account++)
@@ -58,7 +59,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             print.WriteLine($"{_committed} transfers committed; of {_asked} the outcome was asked for");
 
             var end = await client.SnapshotAsync();
-            var balances = await end.BatchGetAsync([.. Enumerable.Range(0, Accounts).Select(a => (ReadOnlyMemory<byte>)Key(a).ToByteArray())]);
+            var balances = await end.BatchGetAsync(
+                [.. Enumerable.Range(0, Accounts).Select(a => (ReadOnlyMemory<byte>)Key(a).ToByteArray())]);
             Assert.Equal(_told, balances.Select(balance => BitConverter.ToInt64(balance)));
             Assert.True(_asked > 0);
         }
@@ -69,7 +71,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     }
 
     private Task HaveCommittedAsync(int count) =>
-        Eventually.TrueAsync(() => Volatile.Read(ref _committed) >= count, () => $"{count} transfers are committed, there are {_committed}");
+        Eventually.TrueAsync(
+            () => Volatile.Read(ref _committed) >= count, () => $"{count} transfers are committed, there are {_committed}");
 
     private async Task WorkAsync(Random random, CancellationToken closing)
     {
@@ -119,7 +122,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
         }
 
         Interlocked.Increment(ref _asked);
-        var outcome = await Eventually.NotNullAsync(() => TryAskAsync(random, question), $"the outcome of {question.StartTimestamp} is told");
+        var outcome = await Eventually.NotNullAsync(
+            () => TryAskAsync(random, question), $"the outcome of {question.StartTimestamp} is told");
         return outcome.CommitTimestamp > 0;
     }
 
@@ -145,5 +149,6 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     private static TxnValue Changed(TxnValue account, long by) =>
         new() { Key = account.Key, Value = ByteString.CopyFrom(BitConverter.GetBytes(BitConverter.ToInt64(account.Value.Span) + by)) };
 
-    private static ByteString Key(int account) => ByteString.CopyFromUtf8(string.Create(CultureInfo.InvariantCulture, $"bank:{account:d2}"));
+    private static ByteString Key(int account) =>
+        ByteString.CopyFromUtf8(string.Create(CultureInfo.InvariantCulture, $"bank:{account:d2}"));
 }

@@ -20,7 +20,8 @@ internal sealed class SessionOwner
     public SessionOwner(ActorSystem system, string node)
     {
         _system = system;
-        _self = system.ActorOf(Props.Create(() => new Mouth(system.ActorSelection($"akka.tcp://tikv@{node}/user/tikv/txn"), _heard.Writer)));
+        _self = system.ActorOf(
+            Props.Create(() => new Mouth(system.ActorSelection($"akka.tcp://tikv@{node}/user/tikv/txn"), _heard.Writer)));
     }
 
     public string Session { get; private set; } = "";

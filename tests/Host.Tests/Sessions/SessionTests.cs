@@ -14,7 +14,9 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
 namespace TiKvActors.Host.Tests.Sessions;
 
-/// <summary>Tests transactions by messages. Actors in other actor systems send them to a cluster of three separate node processes.</summary>
+/// <summary>
+/// Tests transactions by messages. Actors in other actor systems send them to a cluster of three separate node processes.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 {
@@ -117,7 +119,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster.StartAsync(leaving);
         await _cluster.AreMembersAsync(0, 1, 2);
 
-        // Two transactions run on one node. One is committed, but its response is not read. The other has half of its locks when the node dies.
+        // Two transactions run on one node. One is committed, but its response is not read. The other has half of its locks when the
+        // node dies.
         await using var blocker = await _tikv.Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });
         await blocker.LockAsync(Key("many199"));
         var (done, half) = await TwoOnOneNodeAsync(other);
@@ -141,7 +144,9 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         Assert.Equal(committed, await OutcomeAsync(asking, done.Question));
     }
 
-    /// <summary>Sends requests to the leaving node until its process ends, and checks that it answers none of them with <c>Refused</c>.</summary>
+    /// <summary>
+    /// Sends requests to the leaving node until its process ends, and checks that it answers none of them with <c>Refused</c>.
+    /// </summary>
     private async Task NothingIsRefusedForGoodAsync(int leaving, TxnOutcomeRequest outcome)
     {
         var router = _stranger.ActorSelection($"akka.tcp://tikv@{_cluster.AddressOf(leaving)}/user/tikv/txn");

@@ -38,7 +38,8 @@ public sealed partial class RecoveryPlanTests
         _stores.Clear();
         var output = new StringBuilder();
         foreach (var region in plan.Regions)
-            output.Append($"recover {region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n");
+            output.Append(
+                $"recover {region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n");
         foreach (var range in plan.LostRanges)
             output.Append($"lost {Range(range.StartKey, range.EndKey)}\n");
         foreach (var (store, region, kind) in plan.Leftovers)
@@ -61,18 +62,19 @@ public sealed partial class RecoveryPlanTests
             RegionEpoch = new RegionEpoch { Version = ulong.Parse(match.Groups[4].Value), ConfVer = ulong.Parse(match.Groups[5].Value) },
             Peers =
             {
-                match.Groups[6].Value.Split(',').Select(p => (Store: ulong.Parse(p.TrimEnd('l', 'i', 'd')), Role: p[^1])).Select(p => new Peer
-                {
-                    Id = 100 * id + p.Store,
-                    StoreId = p.Store,
-                    Role = p.Role switch
+                match.Groups[6].Value.Split(',').Select(p => (Store: ulong.Parse(p.TrimEnd('l', 'i', 'd')), Role: p[^1]))
+                    .Select(p => new Peer
                     {
-                        'l' => PeerRole.Learner,
-                        'i' => PeerRole.IncomingVoter,
-                        'd' => PeerRole.DemotingVoter,
-                        _ => PeerRole.Voter,
-                    },
-                }),
+                        Id = 100 * id + p.Store,
+                        StoreId = p.Store,
+                        Role = p.Role switch
+                        {
+                            'l' => PeerRole.Learner,
+                            'i' => PeerRole.IncomingVoter,
+                            'd' => PeerRole.DemotingVoter,
+                            _ => PeerRole.Voter,
+                        },
+                    }),
             },
         };
     }

@@ -26,7 +26,8 @@ public sealed class RecoveryTests
         _pd = New();
         Persist(_pd.Start(Founding.New(Config, Cluster)));
         foreach (var id in new ulong[] { 1, 4, 5, 2, 3 })
-            Assert.Null(Ask<PutStoreResponse>(new PutStoreRequest { Header = Header(), Store = new Store { Id = id, Address = $"host:{id}" } }).Header.Error);
+            Assert.Null(Ask<PutStoreResponse>(
+                new PutStoreRequest { Header = Header(), Store = new Store { Id = id, Address = $"host:{id}" } }).Header.Error);
         _region = Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header() }).FirstRegion;
         Assert.Equal([1ul, 4, 5], _region.Peers.Select(p => p.StoreId).Order().ToList());
         _stores[1].Add(_region);
@@ -52,8 +53,10 @@ public sealed class RecoveryTests
     [Fact]
     public void Removal_by_force_names_this_way_out()
     {
-        Assert.Null(Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = Header(), StoreId = 4, PhysicallyDestroyed = true }).Header.Error);
-        var refused = Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = Header(), StoreId = 5, PhysicallyDestroyed = true }).Header.Error;
+        Assert.Null(
+            Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = Header(), StoreId = 4, PhysicallyDestroyed = true }).Header.Error);
+        var refused = Ask<RemoveStoreResponse>(
+            new RemoveStoreRequest { Header = Header(), StoreId = 5, PhysicallyDestroyed = true }).Header.Error;
         Assert.Contains("AdminApi.RecoverRegionsAsync([5], isConfirmed: true)", refused.Message, StringComparison.Ordinal);
         // Store 4 need not be named again.
         Assert.Equal([_region.Id], Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 5).Regions.Select(r => r.Id));

@@ -48,11 +48,14 @@ public sealed class AdministrationTests
     {
         var id = _cluster.RegionIds[0];
         Assert.Contains("it has no voter", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, LeaderStoreId = 4 }));
-        Assert.Contains("no peer on store 4", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, FromStoreId = 4, ToStoreId = 1 }));
-        Assert.Contains("already has a peer", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, FromStoreId = 1, ToStoreId = 2 }));
+        Assert.Contains(
+            "no peer on store 4", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, FromStoreId = 4, ToStoreId = 1 }));
+        Assert.Contains(
+            "already has a peer", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, FromStoreId = 1, ToStoreId = 2 }));
         Assert.Contains("say what to do", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = id }));
         Assert.Contains("no running operator", Refusal<CancelOperatorResponse>(new CancelOperatorRequest { RegionId = id }));
-        Assert.Equal(ErrorType.RegionNotFound, Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = 77, Scatter = true }).Header.Error.Type);
+        Assert.Equal(
+            ErrorType.RegionNotFound, Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = 77, Scatter = true }).Header.Error.Type);
     }
 
     [Fact]
@@ -89,7 +92,8 @@ public sealed class AdministrationTests
     {
         var (first, second, third) = (_cluster.RegionIds[0], _cluster.RegionIds[1], _cluster.RegionIds[2]);
         Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = second, FromStoreId = 1, ToStoreId = 4 });
-        Assert.Contains("not adjacent", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = first, MergeIntoRegionId = third }));
+        Assert.Contains(
+            "not adjacent", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = first, MergeIntoRegionId = third }));
         Assert.Contains("doesn't exist", Refusal<AddOperatorResponse>(new AddOperatorRequest { RegionId = first, MergeIntoRegionId = 77 }));
         Assert.Null(Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = first, MergeIntoRegionId = second }).Header.Error);
         _cluster.Run(TimeSpan.FromSeconds(20));
@@ -183,7 +187,8 @@ public sealed class AdministrationTests
             store 4
             region 1 2 3 times=8
             """);
-        var answer = cluster.Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = cluster.Header, RegionsId = { cluster.RegionIds } });
+        var answer = cluster.Ask<ScatterRegionResponse>(
+            new ScatterRegionRequest { Header = cluster.Header, RegionsId = { cluster.RegionIds } });
         Assert.Equal(100ul, answer.FinishedPercentage);
         Assert.Equal("1:6 2:6 3:6 4:6", cluster.Peers);
         Assert.Equal("1:2 2:2 3:2 4:2", cluster.Leaders);
@@ -229,7 +234,8 @@ public sealed class AdministrationTests
         var check = cluster.Ask<CheckRegionsResponse>(new CheckRegionsRequest { Header = cluster.Header });
         Assert.Equal((11_003ul, 2000ul), (check.Regions, check.Problems.Single(p => p.Problem == RegionProblem.EmptyRegion).Regions));
         Assert.Equal(2, cluster.Interruptions);
-        var largest = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header, Order = RegionOrder.BySize, Limit = 3 });
+        var largest = cluster.Ask<ListRegionsResponse>(
+            new ListRegionsRequest { Header = cluster.Header, Order = RegionOrder.BySize, Limit = 3 });
         Assert.Equal(cluster.RegionIds[9000..9003], largest.Regions.Select(r => r.Region.Id));
         Assert.Equal((true, 2), (largest.HasMore, cluster.Interruptions));
     }
@@ -296,7 +302,8 @@ public sealed class AdministrationTests
         Add(new Scheduler { Name = "evict-leader", StoreId = 1 });
         var balance = new Scheduler { Name = "balance-leader" };
         Add(balance);
-        Ask<ChangeSchedulerResponse>(new ChangeSchedulerRequest { Scheduler = balance, Change = SchedulerChange.Pause, PauseMillis = 60_000 });
+        Ask<ChangeSchedulerResponse>(
+            new ChangeSchedulerRequest { Scheduler = balance, Change = SchedulerChange.Pause, PauseMillis = 60_000 });
         Assert.Contains("evict-leader needs a store", Refuse("evict-leader"));
         Assert.Contains("there is no scheduler x: use evict-leader", Refuse("x"));
         _cluster.RestartPd();

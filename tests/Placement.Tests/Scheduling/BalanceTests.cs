@@ -60,7 +60,8 @@ public sealed class BalanceTests
     [Fact]
     public void Moves_that_are_half_done_cause_no_further_moves()
     {
-        var cluster = new SimulatedCluster("store 1\nstore 2\nstore 3\nregion 1 2 3 times=50", new SchedulingConfig { MergeScheduleLimit = 0 }, "balance-region")
+        var cluster = new SimulatedCluster(
+            "store 1\nstore 2\nstore 3\nregion 1 2 3 times=50", new SchedulingConfig { MergeScheduleLimit = 0 }, "balance-region")
         {
             StepsTakeTime = true,
         };

@@ -100,7 +100,8 @@ public sealed class FullDiskTests
     public void Operator_is_cancelled_if_the_disk_fills_up_before_the_replica_is_added(bool merges)
     {
         var cluster = new SimulatedCluster(SmallAndLargeRegion) { LosesSteps = true };
-        Assert.Null(Refusal(cluster, merges ? new() { MergeIntoRegionId = cluster.RegionIds[1] } : new() { FromStoreId = 3, ToStoreId = 4 }));
+        Assert.Null(
+            Refusal(cluster, merges ? new() { MergeIntoRegionId = cluster.RegionIds[1] } : new() { FromStoreId = 3, ToStoreId = 4 }));
         SetAvailable(cluster, 0);
         cluster.LosesSteps = false;
         cluster.Run(TimeSpan.FromMinutes(1));

@@ -37,7 +37,8 @@ public sealed class MergingTests
     [Fact]
     public void Merge_that_was_rolled_back_is_not_tried_again_at_once()
     {
-        var cluster = new SimulatedCluster($"{ThreeStores} region 1 2 3 times=2", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) })
+        var cluster = new SimulatedCluster(
+            $"{ThreeStores} region 1 2 3 times=2", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) })
         {
             RollsBackMerges = true,
         };

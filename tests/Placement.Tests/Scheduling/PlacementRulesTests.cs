@@ -29,7 +29,8 @@ public sealed class PlacementRulesTests
             Role = role,
             Constraints =
             {
-                labels.Select(l => l.Split('=')).Select(l => new LabelConstraint { Key = l[0], Operator = LabelOperator.In, Values = { l[1].Split('|') } }),
+                labels.Select(l => l.Split('='))
+                    .Select(l => new LabelConstraint { Key = l[0], Operator = LabelOperator.In, Values = { l[1].Split('|') } }),
             },
         };
         if (count is { } wanted)
@@ -37,12 +38,14 @@ public sealed class PlacementRulesTests
         return rule;
     }
 
-    private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) => cluster.Ask<ChangePlacementRuleResponse>(
-        new ChangePlacementRuleRequest { Header = cluster.Header, Rule = rule, Remove = remove }).Header.Error?.Message ?? "";
+    private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) =>
+        cluster.Ask<ChangePlacementRuleResponse>(
+            new ChangePlacementRuleRequest { Header = cluster.Header, Rule = rule, Remove = remove }).Header.Error?.Message ?? "";
 
     /// <summary>Returns each region's start key and stores, for example <c>k 1 2 3+4</c> if store 4 has a learner.</summary>
     private static string Show(SimulatedCluster cluster) => string.Join(", ", cluster.Ask<ListRegionsResponse>(
-        new ListRegionsRequest { Header = cluster.Header }).Regions.Select(r => $"{r.Region.StartKey.ToStringUtf8()} {Stores(r.Region)}".Trim()));
+        new ListRegionsRequest { Header = cluster.Header }).Regions.Select(
+            r => $"{r.Region.StartKey.ToStringUtf8()} {Stores(r.Region)}".Trim()));
 
     private static string Stores(Protocol.Metapb.Region region) =>
         string.Join(' ', region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order())
@@ -70,7 +73,8 @@ public sealed class PlacementRulesTests
     [Fact]
     public void Range_moves_to_the_stores_that_its_rule_allows_and_stays_there()
     {
-        var cluster = new SimulatedCluster($"{SixStores} region 1 2 3 size=60 times=12", null, "balance-region", "balance-leader", "shuffle-region");
+        var cluster = new SimulatedCluster(
+            $"{SixStores} region 1 2 3 size=60 times=12", null, "balance-region", "balance-leader", "shuffle-region");
         Assert.Equal("", Set(cluster, Rule("fast", "000003-000007", labels: "disk=ssd")));
         cluster.Run(TimeSpan.FromMinutes(20));
         var regions = Show(cluster).Split(", ");
@@ -82,16 +86,19 @@ public sealed class PlacementRulesTests
     [Fact]
     public void Region_gets_an_extra_learner_and_keeps_it_when_voters_move()
     {
-        var cluster = new SimulatedCluster($"{SixStores} region 1 2 3", new SchedulingConfig { MaxStoreDownTime = TimeSpan.FromMinutes(1) });
+        var cluster = new SimulatedCluster(
+            $"{SixStores} region 1 2 3", new SchedulingConfig { MaxStoreDownTime = TimeSpan.FromMinutes(1) });
         Assert.Equal("", Set(cluster, Rule("copy", "-", 1, PeerRole.Learner, "zone=c")));
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 3+5", Show(cluster));
         Assert.DoesNotContain(
-            RegionProblem.LearnerPeer, cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions[0].Problems);
+            RegionProblem.LearnerPeer,
+            cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions[0].Problems);
         cluster.Kill(2);
         cluster.Run(TimeSpan.FromMinutes(3));
         Assert.Equal("1 3 4+5", Show(cluster));
-        cluster.Ask<AddOperatorResponse>(new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 1, ToStoreId = 6 });
+        cluster.Ask<AddOperatorResponse>(
+            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 1, ToStoreId = 6 });
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("3 4 6+5", Show(cluster));
         cluster.Kill(5);
@@ -109,7 +116,8 @@ public sealed class PlacementRulesTests
         Assert.Equal("", Set(cluster, Rule("copy", "-", 1, PeerRole.Learner)));
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 3+4", Show(cluster));
-        cluster.Ask<AddOperatorResponse>(new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 1, ToStoreId = 6 });
+        cluster.Ask<AddOperatorResponse>(
+            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 1, ToStoreId = 6 });
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("2 3 6+4", Show(cluster));
     }
@@ -169,7 +177,8 @@ public sealed class PlacementRulesTests
     [Fact]
     public void Regions_with_different_rules_do_not_merge()
     {
-        var cluster = new SimulatedCluster($"{SixStores} region 1 2 3 times=4", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) });
+        var cluster = new SimulatedCluster(
+            $"{SixStores} region 1 2 3 times=4", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) });
         Assert.Equal("", Set(cluster, Rule("copy", "000001-", 1, PeerRole.Learner)));
         cluster.Run(TimeSpan.FromMinutes(20));
         var regions = Show(cluster).Split(", ");
@@ -184,7 +193,8 @@ public sealed class PlacementRulesTests
     public void Regions_with_learners_on_different_stores_merge()
     {
         var cluster = new SimulatedCluster(
-            $"{SixStores} region 1 2 3 times=2", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(30), RemoveExtraReplica = false });
+            $"{SixStores} region 1 2 3 times=2",
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(30), RemoveExtraReplica = false });
         Set(cluster, Rule("copy", "-", 1, PeerRole.Learner));
         Set(cluster, Rule("here", "000000-", 1, PeerRole.Learner, "zone=c"));
         Set(cluster, Rule("here2", "000000-", 3, PeerRole.Voter, "disk=ssd"));
@@ -204,11 +214,14 @@ public sealed class PlacementRulesTests
         Assert.Equal(
             "the region has the replicas that it needs. By placement rule fast: 3 voters on stores with disk=ssd|nvme", Why(cluster, 0));
         var why = cluster.Ask<AddOperatorResponse>(
-            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 2, ToStoreId = 1 }).Header.Error.Message;
+            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 2, ToStoreId = 1 })
+            .Header.Error.Message;
         Assert.Equal("placement rule fast allows only stores with disk=ssd|nvme", why);
-        cluster.Ask<ChangeSettingResponse>(new ChangeSettingRequest { Header = cluster.Header, StoreId = 2, Name = "label.disk", Value = "tape" });
+        cluster.Ask<ChangeSettingResponse>(
+            new ChangeSettingRequest { Header = cluster.Header, StoreId = 2, Name = "label.disk", Value = "tape" });
         Assert.Contains(
-            "replace-misplaced-replica, because it has a replica on store 2, but placement rule fast allows only stores with disk=ssd|nvme. It waits: ",
+            "replace-misplaced-replica, because it has a replica on store 2, "
+                + "but placement rule fast allows only stores with disk=ssd|nvme. It waits: ",
             Why(cluster, 0));
         var check = cluster.Ask<CheckRegionsResponse>(new CheckRegionsRequest { Header = cluster.Header });
         Assert.Contains(RegionProblem.MisplacedPeer, check.Problems.Select(p => p.Problem));

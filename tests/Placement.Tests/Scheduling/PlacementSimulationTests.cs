@@ -75,13 +75,17 @@ public sealed class PlacementSimulationTests
         {
             var why = cluster.Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = cluster.Header, RegionId = region.Region.Id })
                 .Findings[0].Conclusion;
-            Assert.False(ArePossible([.. rules.Where(r => why.Contains($"By placement rule {r.Rule.Id}:", StringComparison.Ordinal))], rules[0]), why);
+            Assert.False(
+                ArePossible([.. rules.Where(r => why.Contains($"By placement rule {r.Rule.Id}:", StringComparison.Ordinal))], rules[0]),
+                why);
         }
     }
 
     private static string Labels(int store) => $"zone={_zones[store % 3]} disk={_disks[store / 2 % 2]}";
 
-    /// <summary>Returns whether there are enough stores for a region. The removal of a rule can leave two others that contradict each other.</summary>
+    /// <summary>
+    /// Returns whether there are enough stores for a region. The removal of a rule can leave two others that contradict each other.
+    /// </summary>
     private static bool ArePossible(List<PlacementRuleStatus> rules, PlacementRuleStatus byDefault)
     {
         if (rules.TrueForAll(r => r.Rule.Role != PeerRole.Voter))

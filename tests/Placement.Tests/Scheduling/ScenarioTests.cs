@@ -54,10 +54,12 @@ public sealed class ScenarioTests
         ["ids"] => string.Join(' ', _cluster.RegionIds),
         ["leaders"] => _cluster.Leaders,
         ["peers"] => _cluster.Peers,
-        ["operators"] => string.Join('\n', _cluster.Operators.CountBy(o => $"{o.Kind} {o.Status}").Select(c => $"{c.Key}: {c.Value}").Order()),
+        ["operators"] =>
+            string.Join('\n', _cluster.Operators.CountBy(o => $"{o.Kind} {o.Status}").Select(c => $"{c.Key}: {c.Value}").Order()),
         ["steps"] => $"{_cluster.Steps - Interlocked.Exchange(ref _printedSteps, _cluster.Steps)}",
         ["explain-merge", var index] => _cluster
-            .Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = _cluster.Header, RegionId = _cluster.RegionIds[int.Parse(index)] })
+            .Ask<ExplainRegionResponse>(
+                new ExplainRegionRequest { Header = _cluster.Header, RegionId = _cluster.RegionIds[int.Parse(index)] })
             .Findings.Single(f => f.Kind == "merge-region").Conclusion,
         _ => null,
     };
@@ -70,7 +72,8 @@ public sealed class ScenarioTests
             ["start", var store, .. var labels] => () => _cluster.StartStore(ulong.Parse(store), labels),
             ["kill", var store] => () => _cluster.Kill(ulong.Parse(store)),
             ["stop", var store] => () => _cluster.BeginStop(ulong.Parse(store)),
-            ["remove", var store] => () => Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = _cluster.Header, StoreId = ulong.Parse(store) }),
+            ["remove", var store] =>
+                () => Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = _cluster.Header, StoreId = ulong.Parse(store) }),
             ["stats", var store, ..] => () => _cluster.Set(ulong.Parse(store), new StoreStats
             {
                 StoreId = ulong.Parse(store),
@@ -80,12 +83,18 @@ public sealed class ScenarioTests
             }),
             ["set", var setting, ..] when setting.Split('=') is [var name, var value] => () => Ask<ChangeSettingResponse>(
                 new ChangeSettingRequest { Header = _cluster.Header, StoreId = Number("store"), Name = name, Value = value }),
-            ["replicas", var count] => () => Ask<SetReplicasResponse>(new SetReplicasRequest { Header = _cluster.Header, Replicas = uint.Parse(count) }),
-            ["rule", var label] when label.Split('=') is [var key, var value] => () => Ask<ChangePlacementRuleResponse>(new ChangePlacementRuleRequest
-            {
-                Header = _cluster.Header,
-                Rule = new() { Id = key, Constraints = { new LabelConstraint { Key = key, Operator = LabelOperator.In, Values = { value } } } },
-            }),
+            ["replicas", var count] =>
+                () => Ask<SetReplicasResponse>(new SetReplicasRequest { Header = _cluster.Header, Replicas = uint.Parse(count) }),
+            ["rule", var label] when label.Split('=') is [var key, var value] =>
+                () => Ask<ChangePlacementRuleResponse>(new ChangePlacementRuleRequest
+                {
+                    Header = _cluster.Header,
+                    Rule = new()
+                    {
+                        Id = key,
+                        Constraints = { new LabelConstraint { Key = key, Operator = LabelOperator.In, Values = { value } } },
+                    },
+                }),
             ["scheduler", var verb, var name, ..] => () => Ask<ChangeSchedulerResponse>(new ChangeSchedulerRequest
             {
                 Header = _cluster.Header,
@@ -119,5 +128,6 @@ public sealed class ScenarioTests
     }
 
     private static TimeSpan ParseTime(string text) =>
-        TimeSpan.FromSeconds(int.Parse(text[..^1]) * text[^1] switch { 's' => 1, 'm' => 60, 'h' => 3600, _ => throw new FormatException(text) });
+        TimeSpan.FromSeconds(
+            int.Parse(text[..^1]) * text[^1] switch { 's' => 1, 'm' => 60, 'h' => 3600, _ => throw new FormatException(text) });
 }

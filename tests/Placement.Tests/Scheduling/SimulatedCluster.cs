@@ -44,9 +44,11 @@ internal sealed class SimulatedCluster
 
     public SimulatedCluster(string description, SchedulingConfig? scheduling = null, params string[] schedulers)
     {
-        var lines = description.Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(l => l.Split(' ')).ToList();
+        var lines = description.Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .Select(l => l.Split(' ')).ToList();
         var replicas = lines.First(l => l[0] == "region").Skip(1).TakeWhile(w => ulong.TryParse(w, out _)).Count();
-        _config = new PdConfig(replicas, APIVersion.V2, 1000) { Scheduling = scheduling ?? new SchedulingConfig(), Schedulers = schedulers };
+        _config =
+            new PdConfig(replicas, APIVersion.V2, 1000) { Scheduling = scheduling ?? new SchedulingConfig(), Schedulers = schedulers };
         _pd = new PdState(_config, ByteString.CopyFrom(_incarnations++));
         Persist(_pd.Start(Founding.New(_config, Cluster)));
         foreach (var line in lines.Where(l => l[0] == "store"))
@@ -340,10 +342,15 @@ internal sealed class SimulatedCluster
 
     private void Split(SimulatedRegion region, IReadOnlyCollection<ByteString> keys)
     {
-        var ids = Ask<AskBatchSplitResponse>(new AskBatchSplitRequest { Header = Header, Region = region.Config, SplitCount = (uint)keys.Count }).Ids;
+        var ids = Ask<AskBatchSplitResponse>(
+            new AskBatchSplitRequest { Header = Header, Region = region.Config, SplitCount = (uint)keys.Count }).Ids;
         var request = new BatchSplitRequest
         {
-            Requests = { keys.Zip(ids, (key, id) => new SplitRequest { SplitKey = key, NewRegionId = id.NewRegionId, NewPeerIds = { id.NewPeerIds } }) },
+            Requests =
+            {
+                keys.Zip(
+                    ids, (key, id) => new SplitRequest { SplitKey = key, NewRegionId = id.NewRegionId, NewPeerIds = { id.NewPeerIds } }),
+            },
         };
         var (error, parts, _) = RegionState.Split(region.Config, request);
         Assert.Null(error);
@@ -367,7 +374,8 @@ internal sealed class SimulatedCluster
         Assert.Null(error);
         region.Config = next;
         if (next.Peers.All(p => p.StoreId != region.Leader || p.Role is PeerRole.Learner or PeerRole.DemotingVoter))
-            (region.Leader, region.Term) = (next.Peers.First(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).StoreId, region.Term + 1);
+            (region.Leader, region.Term) =
+                (next.Peers.First(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).StoreId, region.Term + 1);
     }
 
     private void Persist(IEnumerable<IMessage> events)

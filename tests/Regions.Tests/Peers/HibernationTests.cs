@@ -4,7 +4,9 @@ using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
-/// <summary>Tests three peers of a region that hibernates after five quiet ticks. The tests take the part of the stores, which wake their peers.</summary>
+/// <summary>
+/// Tests three peers of a region that hibernates after five quiet ticks. The tests take the part of the stores, which wake their peers.
+/// </summary>
 public sealed class HibernationTests
 {
     private const int Long = 60;
@@ -90,7 +92,11 @@ public sealed class HibernationTests
         var leader = _cluster.Elect();
         _cluster.CutOff(4);
         _cluster.Submit(leader, new TestChangePeers(
-            leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 } }));
+            leader.Context(), new ChangePeerRequest
+            {
+                ChangeType = ConfChangeType.AddLearnerNode,
+                Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 },
+            }));
         for (var i = 0; i < Long; i++)
         {
             _cluster.Tick();
@@ -246,7 +252,9 @@ public sealed class HibernationTests
         Assert.True(leader.Peer.HasHandedOver);
     }
 
-    /// <summary>Such a peer does not answer the leader's question whether it can hibernate, so the leader must keep sending heartbeats.</summary>
+    /// <summary>
+    /// Such a peer does not answer the leader's question whether it can hibernate, so the leader must keep sending heartbeats.
+    /// </summary>
     [Fact]
     public void Peer_that_never_hibernates_keeps_the_leader_awake()
     {

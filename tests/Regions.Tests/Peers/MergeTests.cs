@@ -10,7 +10,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
-/// <summary>Tests the merge of two regions on three stores. Region 1 has the keys from "m", and the other region has the keys before it.</summary>
+/// <summary>
+/// Tests the merge of two regions on three stores. Region 1 has the keys from "m", and the other region has the keys before it.
+/// </summary>
 public sealed class MergeTests
 {
     private readonly PeerCluster _cluster = new(3, c => c with { MergePatienceTicks = 20 });
@@ -123,7 +125,9 @@ public sealed class MergeTests
         Assert.All(_cluster.Stores, s => Assert.False(_cluster.Has(s.Key, _left)));
     }
 
-    /// <summary>In an idle region, no other entry is applied at the index of the lost step, so the next merge must not wait for one.</summary>
+    /// <summary>
+    /// In an idle region, no other entry is applied at the index of the lost step, so the next merge must not wait for one.
+    /// </summary>
     [Fact]
     public void Target_can_merge_after_its_leader_has_lost_an_earlier_step()
     {

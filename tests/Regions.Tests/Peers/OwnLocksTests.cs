@@ -63,6 +63,7 @@ public class OwnLocksTests
 
     private static LockRecord Lock(ulong startTs) => new() { Kind = LockKind.Put, Primary = _a, StartTs = startTs };
 
-    private static LatchedStep.Write Write(IEnumerable<(ByteString, LockRecord)>? locked = null, IReadOnlyList<ByteString>? unlocked = null) =>
+    private static LatchedStep.Write Write(
+        IEnumerable<(ByteString, LockRecord)>? locked = null, IReadOnlyList<ByteString>? unlocked = null) =>
         new([], 0) { Locked = [.. (locked ?? []).Select(l => new TakenLock(l.Item1, l.Item2, IsNew: true))], Unlocked = unlocked ?? [] };
 }

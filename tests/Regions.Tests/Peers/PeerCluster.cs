@@ -20,8 +20,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Stores with their peers on one thread. Messages, journals and data are in memory, and the test advances the time. All work is done at once,
-/// unless a test cuts a store off or holds its journal.
+/// Stores with their peers on one thread. Messages, journals and data are in memory, and the test advances the time. All work is done at
+/// once, unless a test cuts a store off or holds its journal.
 /// </summary>
 internal sealed class PeerCluster
 {
@@ -455,7 +455,8 @@ internal sealed class MemoryStore : IRegionBatch
 
     public void DeleteRange(string cf, ByteString startKey, ByteString endKey)
     {
-        foreach (var key in Data.Keys.Where(k => KeyRanges.Compare(k, startKey) >= 0 && (endKey.IsEmpty || KeyRanges.Compare(k, endKey) < 0))
+        foreach (var key in Data.Keys
+            .Where(k => KeyRanges.Compare(k, startKey) >= 0 && (endKey.IsEmpty || KeyRanges.Compare(k, endKey) < 0))
             .ToList())
             Data.Remove(key);
     }

@@ -182,7 +182,8 @@ public sealed class PeerLifeTests
         var old = cluster.Elect();
         var others = old.Peer.Region.Peers.Where(p => p.Id != old.Peer.Self.Id).ToList();
         var (joining, leaving) = (others[0], others[1]);
-        cluster.Submit(old, new TestChangePeers(old.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = joining }));
+        cluster.Submit(
+            old, new TestChangePeers(old.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = joining }));
         cluster.Submit(old, new TestChangePeers(
             old.Context(),
             new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = joining },
@@ -197,7 +198,8 @@ public sealed class PeerLifeTests
         Assert.All(rest, r => Assert.Equal((PeerRole.Voter, PeerRole.Learner), RolesAt(r)));
 
         (PeerRole, PeerRole) RolesAt(PeerCluster.Replica replica) =>
-            (replica.Peer.Region.Peers.Single(p => p.Id == joining.Id).Role, replica.Peer.Region.Peers.Single(p => p.Id == leaving.Id).Role);
+            (replica.Peer.Region.Peers.Single(p => p.Id == joining.Id).Role,
+                replica.Peer.Region.Peers.Single(p => p.Id == leaving.Id).Role);
     }
 
     /// <summary>Raft would enter a joint configuration, but no peer's role would show it, so the region would never leave it.</summary>
@@ -306,7 +308,8 @@ public sealed class PeerLifeTests
         cluster.Tick(40);
         Assert.True(away.Peer.TruncatedIndex > before + 100, "no snapshot was installed");
 
-        // The installation has cancelled the earlier truncation, so the end of its sync has no effect. The next truncation requests its own sync.
+        // The installation has cancelled the earlier truncation, so the end of its sync has no effect. The next truncation requests its
+        // own sync.
         Write(cluster, leader, 60);
         var installed = away.Peer.TruncatedIndex;
         Assert.Equal(2, away.HeldSyncs.Count);
@@ -380,7 +383,9 @@ public sealed class PeerLifeTests
         Assert.False(cluster.Has(learner.StoreId, 1));
     }
 
-    /// <summary>The peer was created by a heartbeat and never got a snapshot. If it still is a member, a message creates it again.</summary>
+    /// <summary>
+    /// The peer was created by a heartbeat and never got a snapshot. If it still is a member, a message creates it again.
+    /// </summary>
     [Fact]
     public void Peer_that_never_receives_data_is_destroyed_and_created_again_by_a_message()
     {
@@ -411,13 +416,16 @@ public sealed class PeerLifeTests
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
         var nowhere = new Protocol.Metapb.Peer { Id = 77, Role = PeerRole.Learner };
-        var change = new TestChangePeers(leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = nowhere });
+        var change = new TestChangePeers(
+            leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = nowhere });
         cluster.Submit(leader, change);
         Assert.Contains("lacks the peer's id or store", change.Outcome.Error!.Message, StringComparison.Ordinal);
         Assert.Equal(3, leader.Peer.Region.Peers.Count);
     }
 
-    /// <summary>Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a snapshot.</summary>
+    /// <summary>
+    /// Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a snapshot.
+    /// </summary>
     private static (PeerCluster Cluster, PeerCluster.Replica Leader, PeerCluster.Replica Behind) PullingFollower()
     {
         var cluster = new PeerCluster(

@@ -40,7 +40,8 @@ public sealed class PeerRequestTests
         context.Term = 1;
 
         Assert.Equal(RegionErrorKind.StoreNotMatch, Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = 9 }));
-        Assert.Equal(RegionErrorKind.MismatchPeerId, Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = leader.StoreId }));
+        Assert.Equal(
+            RegionErrorKind.MismatchPeerId, Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = leader.StoreId }));
         Assert.Equal(RegionErrorKind.NotLeader, Try(follower, c => c.Peer = follower.Peer.Self));
         Assert.Equal(RegionErrorKind.StaleCommand, Try(leader, _ => { }));
         Assert.Equal(RegionErrorKind.EpochNotMatch, Try(leader, c => c.Term = leader.Peer.Term));
@@ -130,7 +131,8 @@ public sealed class PeerRequestTests
     }
 
     /// <summary>
-    /// The write is in the log of a peer that was cut off, and may commit or not. See 'Undetermined results' in docs/internals/architecture.md.
+    /// The write is in the log of a peer that was cut off, and may commit or not. See 'Undetermined results' in
+    /// docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Write_of_a_leader_that_was_cut_off_is_undetermined_and_never_a_failure()
@@ -493,9 +495,9 @@ public sealed class PeerRequestTests
     }
 
     /// <summary>
-    /// An entry that is gone from this peer's own log may be in another peer's, and commit under the next leader. If no entry is applied at its
-    /// index to decide the outcome, its callers must still get a response, also in a region without new writes. See 'Undetermined results' in
-    /// docs/internals/architecture.md.
+    /// An entry that is gone from this peer's own log may be in another peer's, and commit under the next leader. If no entry is applied at
+    /// its index to decide the outcome, its callers must still get a response, also in a region without new writes. See 'Undetermined
+    /// results' in docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Write_beyond_the_log_of_a_peer_that_leads_again_is_undetermined()
@@ -512,8 +514,8 @@ public sealed class PeerRequestTests
         cluster.Submit(between, new TestTransfer(between.Context(), old.Peer.Self));
         cluster.Tick(3);
         Assert.True(old.Peer.IsLeader);
-        // The empty entries of the two elections were applied at the indexes of the first two writes, which proves that these failed. There is no
-        // such proof for the other writes.
+        // The empty entries of the two elections were applied at the indexes of the first two writes, which proves that these failed. There
+        // is no such proof for the other writes.
         Assert.Equal(
             [
                 RegionErrorKind.StaleCommand,

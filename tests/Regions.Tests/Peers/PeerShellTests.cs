@@ -18,8 +18,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Tests the shell of a peer. A peer that stops answers all its callers, because the gateway counts their requests as pending until then. A peer
-/// that is destroyed deletes only its own data.
+/// Tests the shell of a peer. A peer that stops answers all its callers, because the gateway counts their requests as pending until then. A
+/// peer that is destroyed deletes only its own data.
 /// </summary>
 public sealed class PeerShellTests : IDisposable
 {
@@ -69,7 +69,9 @@ public sealed class PeerShellTests : IDisposable
         Assert.NotNull(read.Outcome.Error);
     }
 
-    /// <summary>A message created the peer before this store applied the split of the parent region. Meanwhile, a newer peer has replaced it.</summary>
+    /// <summary>
+    /// A message created the peer before this store applied the split of the parent region. Meanwhile, a newer peer has replaced it.
+    /// </summary>
     [Fact]
     public void Destroyed_peer_without_data_keeps_what_a_split_has_written_for_its_region()
     {
@@ -141,7 +143,8 @@ public sealed class PeerShellTests : IDisposable
         Assert.Equal([false], _host.Measurements);
         _host.Shell.Receive(new RegionMeasured(1, new RangeSize(100 << 20, 100), IsExact: false, []));
         Assert.Equal([false, true], _host.Measurements);
-        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(100 << 20, 100), IsExact: true, [Requests.Bytes("h"), Requests.Bytes("p")]));
+        _host.Shell.Receive(
+            new RegionMeasured(1, new RangeSize(100 << 20, 100), IsExact: true, [Requests.Bytes("h"), Requests.Bytes("p")]));
         _host.Pump();
         var asked = Assert.Single(_host.ToPd.OfType<AskBatchSplitRequest>());
         Assert.Equal((2u, SplitReason.Size), (asked.SplitCount, asked.Reason));
@@ -154,7 +157,8 @@ public sealed class PeerShellTests : IDisposable
     public void Region_that_is_too_large_stays_awake_and_repeats_its_split(bool findsKeys)
     {
         var size = new RangeSize(100 << 20, 100);
-        var refusal = new AskBatchSplitResponse { Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } } };
+        var refusal =
+            new AskBatchSplitResponse { Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } } };
         var host = HibernatingHost();
         host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
         for (var searches = 1; searches <= 5; searches++)
@@ -233,7 +237,9 @@ public sealed class PeerShellTests : IDisposable
         public void RaftDecided(ulong regionId, ulong peerId, RaftEvent decision) => Add(decision);
     }
 
-    /// <summary>A host whose journal responds at once. Its other components do so, too, or never respond. A test can hold the applier.</summary>
+    /// <summary>
+    /// A host whose journal responds at once. Its other components do so, too, or never respond. A test can hold the applier.
+    /// </summary>
     private sealed class Host : IPeerHost
     {
         public static readonly Region Region = new()
@@ -249,7 +255,13 @@ public sealed class PeerShellTests : IDisposable
         public Host(IDataEngine engine, PeerStart start, int hibernateAfterTicks = 0)
         {
             Engine = engine;
-            Config = new() { StoreId = 1, Raft = new RaftConfig { Id = 1 }, ProposedWrites = new(100), HibernateAfterTicks = hibernateAfterTicks };
+            Config = new()
+            {
+                StoreId = 1,
+                Raft = new RaftConfig { Id = 1 },
+                ProposedWrites = new(100),
+                HibernateAfterTicks = hibernateAfterTicks,
+            };
             Shell = new PeerShell(this, start);
             Shell.Start();
             Pump();

@@ -91,7 +91,8 @@ internal sealed class TestSwap(Context context, string key, string? expected, st
 {
     private bool _matches;
 
-    public override void Decide(MemoryStore store, Region region) => _matches = store.Data.GetValueOrDefault(Keys[0])?.ToStringUtf8() == expected;
+    public override void Decide(MemoryStore store, Region region) =>
+        _matches = store.Data.GetValueOrDefault(Keys[0])?.ToStringUtf8() == expected;
 
     public override LatchedStep Conclude(ulong? highestReadTs) =>
         new LatchedStep.Write(_matches ? [Requests.Put(Key, value)] : [], value.Length);
@@ -121,7 +122,9 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
     public override void Complete() => Outcome.Set(null, _isSet);
 }
 
-/// <summary>Takes a lock for a transaction, or waits for it. The value of a locked key is the start timestamp of the lock's owner.</summary>
+/// <summary>
+/// Takes a lock for a transaction, or waits for it. The value of a locked key is the start timestamp of the lock's owner.
+/// </summary>
 /// <param name="taken">The key that the request locks when the key that it waits for is free; null for the same key.</param>
 internal sealed class TestLock(Context context, string key, ulong startTs, TimeSpan? timeout = null, string? taken = null)
     : TestDecision(context, key)

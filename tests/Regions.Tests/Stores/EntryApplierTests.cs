@@ -35,7 +35,8 @@ public sealed class EntryApplierTests : IDisposable
     {
         using var engines = StoreEngines.Open(_folder.FullName);
         var told = new List<object>();
-        using var applier = new EntryApplier<string>(engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
+        using var applier = new EntryApplier<string>(
+            engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
         applier.Register("peer", NewRegionApplier(5));
         applier.Apply(1, [EntryOf(6, Requests.Put("a", "1"))], isAwaited: true);
         var unknown = new Request { CmdType = CmdType.Invalid };
@@ -57,8 +58,8 @@ public sealed class EntryApplierTests : IDisposable
         var region = new Region { Id = 1, RegionEpoch = Epoch, Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } } };
         var syncsWhenTold = new List<(ulong Applied, long Syncs)>();
         using var applier = new EntryApplier<string>(
-            engines.Data, 1 << 20, (_, m) => syncsWhenTold.Add((((PeerMessage.Applied)m).AppliedIndex, engines.Data.Syncs)), () => { }, () => { },
-            IRegionEvents.None);
+            engines.Data, 1 << 20, (_, m) => syncsWhenTold.Add((((PeerMessage.Applied)m).AppliedIndex, engines.Data.Syncs)),
+            () => { }, () => { }, IRegionEvents.None);
         applier.Register("peer", new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
         var before = engines.Data.Syncs;
 
@@ -97,8 +98,9 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     /// <summary>
-    /// Locks that are set and released between two writes are left out. Readers must see the same locks as if all had been written. Every round ends
-    /// with an entry that cannot be applied: the entries before it are kept, and the next incarnation of the peer goes on from there.
+    /// Locks that are set and released between two writes are left out. Readers must see the same locks as if all had been written. Every
+    /// round ends with an entry that cannot be applied: the entries before it are kept, and the next incarnation of the peer goes on
+    /// from there.
     /// </summary>
     [Fact]
     public void Lock_that_is_set_and_released_in_one_batch_is_never_written()
@@ -132,7 +134,8 @@ public sealed class EntryApplierTests : IDisposable
             using var reader = new MvccReader(snapshot);
             Assert.Equal(
                 expected.Select(l => (l.Key, l.Value)),
-                reader.ReadLocks(Google.Protobuf.ByteString.Empty, Google.Protobuf.ByteString.Empty).Select(l => (l.Key.ToStringUtf8(), l.Lock.StartTs)));
+                reader.ReadLocks(Google.Protobuf.ByteString.Empty, Google.Protobuf.ByteString.Empty)
+                    .Select(l => (l.Key.ToStringUtf8(), l.Lock.StartTs)));
         }
 
         // With the first lock, the applier reads which locks exist.
@@ -189,7 +192,8 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     /// <summary>
-    /// If an entry fails, the writes of the entries before it in the batch are lost, too. The next incarnation of the peer applies them again.
+    /// If an entry fails, the writes of the entries before it in the batch are lost, too. The next incarnation of the peer applies
+    /// them again.
     /// </summary>
     [Fact]
     public void Split_that_was_rolled_back_is_applied_by_the_restarted_peer()
@@ -221,7 +225,9 @@ public sealed class EntryApplierTests : IDisposable
             11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
     }
 
-    /// <summary>This store's peer of the new region was removed before. Then an old snapshot of the parent region brought its rows back.</summary>
+    /// <summary>
+    /// This store's peer of the new region was removed before. Then an old snapshot of the parent region brought its rows back.
+    /// </summary>
     [Fact]
     public void Split_deletes_the_rows_of_a_new_region_whose_peer_was_removed_before()
     {

@@ -76,7 +76,9 @@ public sealed class HibernatedPeersTests
         Assert.Equal(["a Membership 2"], _woken);
     }
 
-    /// <summary>One message serves all shared regions. A store that was heard lately may have hibernated peers that this one doesn't have.</summary>
+    /// <summary>
+    /// One message serves all shared regions. A store that was heard lately may have hibernated peers that this one doesn't have.
+    /// </summary>
     [Fact]
     public void Signs_of_life_go_to_stores_that_share_a_hibernated_region_or_were_heard_lately()
     {

@@ -18,7 +18,8 @@ public class NetworkScoreTests
     }
 
     [Fact]
-    public void Slow_network_of_another_store_does_not_raise_the_score() => Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90, Fast, Slow));
+    public void Slow_network_of_another_store_does_not_raise_the_score() =>
+        Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90, Fast, Slow));
 
     [Fact]
     public void Stores_that_do_not_answer_do_not_raise_the_score() => Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90));

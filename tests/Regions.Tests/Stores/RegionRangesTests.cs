@@ -10,7 +10,9 @@ public sealed class RegionRangesTests
     private static Region Range(ulong id, string start, string end) =>
         new() { Id = id, StartKey = ByteString.CopyFromUtf8(start), EndKey = ByteString.CopyFromUtf8(end) };
 
-    /// <summary>The installation deletes the rows of the old, wider range. A region that took a part of it earlier would lose its rows.</summary>
+    /// <summary>
+    /// The installation deletes the rows of the old, wider range. A region that took a part of it earlier would lose its rows.
+    /// </summary>
     [Fact]
     public void Old_range_stays_reserved_until_a_snapshot_with_a_narrower_range_is_installed()
     {

@@ -5,7 +5,9 @@ using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 
 namespace TiKvActors.Regions.Tests.Stores;
 
-/// <summary>Tests three stores with one peer each of region 1. The peer on store 1 leads in term 6. The tests deliver the messages.</summary>
+/// <summary>
+/// Tests three stores with one peer each of region 1. The peer on store 1 leads in term 6. The tests deliver the messages.
+/// </summary>
 public sealed class SafeTimestampsTests
 {
     private readonly Region _region = new() { Id = 1, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };

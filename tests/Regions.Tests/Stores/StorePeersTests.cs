@@ -47,7 +47,9 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
             id, region.Peers[0], new RegionLocalState { State = PeerState.Normal, Region = region }, RegionState.InitialApplyState());
     }
 
-    /// <summary>Other stores may have created the first region, and even split it, while this store still writes its initial state.</summary>
+    /// <summary>
+    /// Other stores may have created the first region, and even split it, while this store still writes its initial state.
+    /// </summary>
     [Fact]
     public void Range_of_the_first_region_is_reserved_while_its_state_is_being_written()
     {
@@ -114,7 +116,9 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         Message = new Message { MsgType = MessageType.MsgHeartbeat, Term = 6 },
     };
 
-    /// <summary>The parent's peer failed before it divided the ranges. It has not restarted yet when the peer of the new region starts.</summary>
+    /// <summary>
+    /// The parent's peer failed before it divided the ranges. It has not restarted yet when the peer of the new region starts.
+    /// </summary>
     [Fact]
     public void New_region_found_after_the_failure_of_its_parent_has_a_separate_range()
     {

@@ -285,7 +285,10 @@ public abstract class JournalPluginTests : PluginTests
     }
 
     protected WriteMessages Writes(string id, long first, long last, IActorRef actor) => new(
-        [.. Enumerable.Range(0, (int)(last - first + 1)).Select(i => new AtomicWrite(Represent(first + i, Event($"{id} {first + i}"), actor, id)))], actor, 1);
+        [
+            .. Enumerable.Range(0, (int)(last - first + 1))
+                .Select(i => new AtomicWrite(Represent(first + i, Event($"{id} {first + i}"), actor, id))),
+        ], actor, 1);
 
     protected AtomicWrite Single(long number, object payload, IActorRef actor) => new(Represent(number, payload, actor));
 

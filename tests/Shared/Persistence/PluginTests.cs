@@ -9,8 +9,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Tests.Shared.Persistence;
 
 /// <summary>
-/// The base of the tests of persistence plugins. They send the plugin's messages directly, without a persistent actor, so they see every response. They
-/// check what Akka.Persistence's own test kit (TCK) demands of every plugin.
+/// The base of the tests of persistence plugins. They send the plugin's messages directly, without a persistent actor, so they see every
+/// response. They check what Akka.Persistence's own test kit (TCK) demands of every plugin.
 /// </summary>
 public abstract class PluginTests : IAsyncLifetime
 {
@@ -28,7 +28,12 @@ public abstract class PluginTests : IAsyncLifetime
         ["dST"] = new StoreTableChanged { Store = new Store { Id = 1, Address = "127.0.0.1:2551" } },
         ["dCB"] = new ClusterBootstrapped { FirstRegion = RegionOf(2, "", "") },
         ["dRT"] = new RegionTableChanged { Regions = { RegionOf(2, "", "m"), RegionOf(4, "m", "") }, RemovedRegionIds = { 9 } },
-        ["dPS"] = new PlacementSnapshot { Identity = new ClusterIdentityDecided { ClusterId = 77 }, IdWindowEnd = 2000, Regions = { RegionOf(2, "", "") } },
+        ["dPS"] = new PlacementSnapshot
+        {
+            Identity = new ClusterIdentityDecided { ClusterId = 77 },
+            IdWindowEnd = 2000,
+            Regions = { RegionOf(2, "", "") },
+        },
     };
 
     /// <summary>The persistence id of this test. It is unique, because several tests may share a store.</summary>

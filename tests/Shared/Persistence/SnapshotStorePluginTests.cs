@@ -13,7 +13,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
 
     private IActorRef Snapshots => Akka.Persistence.Persistence.Instance.Apply(System).SnapshotStoreFor(PluginId);
 
-    // ---- Selection. There are five snapshots, with the numbers 10 to 50. The first one was taken at noon, and each following one a minute later.
+    // ---- Selection. There are five snapshots, with the numbers 10 to 50. The first one was taken at noon,
+    // and each following one a minute later.
 
     [Fact]
     public async Task Unknown_id_has_no_snapshot()
@@ -54,7 +55,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
     public async Task Selection_is_limited_by_sequence_numbers(long min, long max, long? expected)
     {
         await SaveFive();
-        await HoldsAlsoAfterReopening(async () => Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(max, DateTime.MaxValue, min)))?.Metadata.SequenceNr));
+        await HoldsAlsoAfterReopening(async () =>
+            Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(max, DateTime.MaxValue, min)))?.Metadata.SequenceNr));
     }
 
     [Theory]
@@ -71,7 +73,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
         await SaveFive();
         var min = minMinute is { } minute ? Noon.AddMinutes(minute) : (DateTime?)null;
         await HoldsAlsoAfterReopening(async () =>
-            Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(long.MaxValue, Noon.AddMinutes(maxMinute), 0, min)))?.Metadata.SequenceNr));
+            Assert.Equal(expected,
+                (await Load(new SnapshotSelectionCriteria(long.MaxValue, Noon.AddMinutes(maxMinute), 0, min)))?.Metadata.SequenceNr));
     }
 
     [Theory]
@@ -82,7 +85,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
     public async Task Selection_is_limited_by_sequence_numbers_and_timestamps_together(long max, int maxMinute, long? expected)
     {
         await SaveFive();
-        await HoldsAlsoAfterReopening(async () => Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(max, Noon.AddMinutes(maxMinute))))?.Metadata.SequenceNr));
+        await HoldsAlsoAfterReopening(async () =>
+            Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(max, Noon.AddMinutes(maxMinute))))?.Metadata.SequenceNr));
     }
 
     [Fact]
@@ -128,11 +132,13 @@ public abstract class SnapshotStorePluginTests : PluginTests
     [InlineData(20, 40, null, 99, new long[] { 10, 50 })]
     [InlineData(0, long.MaxValue, 1, 3, new long[] { 10, 50 })]
     [InlineData(0, long.MaxValue, null, 99, new long[] { })]
-    public async Task Snapshots_are_deleted_by_ranges_of_numbers_and_timestamps(long min, long max, int? minMinute, int maxMinute, long[] left)
+    public async Task Snapshots_are_deleted_by_ranges_of_numbers_and_timestamps(
+        long min, long max, int? minMinute, int maxMinute, long[] left)
     {
         await SaveFive();
         await Save(Metadata(10, 0, $"{Id}2"));
-        var criteria = new SnapshotSelectionCriteria(max, Noon.AddMinutes(maxMinute), min, minMinute is { } minute ? Noon.AddMinutes(minute) : null);
+        var criteria = new SnapshotSelectionCriteria(
+            max, Noon.AddMinutes(maxMinute), min, minMinute is { } minute ? Noon.AddMinutes(minute) : null);
         Assert.Equal(criteria, (await Succeeds<DeleteSnapshotsSuccess>(new DeleteSnapshots(Id, criteria))).Criteria);
         await HoldsAlsoAfterReopening(async () =>
         {
@@ -232,7 +238,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
     }
 
     private async Task Save(SnapshotMetadata metadata, object? snapshot = null) =>
-        Assert.Equal(metadata, (await Succeeds<SaveSnapshotSuccess>(new SaveSnapshot(metadata, snapshot ?? Event($"{metadata.SequenceNr}")))).Metadata);
+        Assert.Equal(metadata,
+            (await Succeeds<SaveSnapshotSuccess>(new SaveSnapshot(metadata, snapshot ?? Event($"{metadata.SequenceNr}")))).Metadata);
 
     private async Task<SelectedSnapshot?> Load(SnapshotSelectionCriteria criteria, long to = long.MaxValue, string? id = null) =>
         (await Succeeds<LoadSnapshotResult>(new LoadSnapshot(id ?? Id, criteria, to))).Snapshot;
@@ -241,7 +248,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
     protected async Task<IEnumerable<long>> Numbers(string? id = null)
     {
         var numbers = new List<long>();
-        for (var criteria = SnapshotSelectionCriteria.Latest; await Load(criteria, id: id) is { } found; criteria = new SnapshotSelectionCriteria(found.Metadata.SequenceNr - 1))
+        for (var criteria = SnapshotSelectionCriteria.Latest; await Load(criteria, id: id) is { } found;
+            criteria = new SnapshotSelectionCriteria(found.Metadata.SequenceNr - 1))
             numbers.Insert(0, found.Metadata.SequenceNr);
         return numbers;
     }

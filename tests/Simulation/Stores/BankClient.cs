@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Moves money between accounts at both ends of the key space. All accounts, read at one timestamp, must have the same sum as at the beginning.
+/// Moves money between accounts at both ends of the key space. All accounts, read at one timestamp, must have the same sum as at
+/// the beginning.
 /// </summary>
 internal sealed class BankClient(StoreCluster cluster, int number) : TransactionClient(cluster, $"bank client {number}")
 {

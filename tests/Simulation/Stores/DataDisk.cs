@@ -5,8 +5,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// The disk of a data engine, and the effects of a crash. Batches become visible at once, and durable with the next sync. A power failure removes
-/// all batches after some moment since that sync. An ingested file is durable by itself, even if batches before it are lost.
+/// The disk of a data engine, and the effects of a crash. Batches become visible at once, and durable with the next sync. A power failure
+/// removes all batches after some moment since that sync. An ingested file is durable by itself, even if batches before it are lost.
 /// </summary>
 internal sealed class DataDisk
 {

@@ -26,7 +26,8 @@ internal sealed class FaultPlan(StoreCluster cluster)
     public static IReadOnlyList<string> MergeNames { get; } = NamesIn(typeof(MergeFailPoints));
 
     /// <summary>The names at which this run may have faults.</summary>
-    public IReadOnlyList<string> Possible { get; } = cluster.Profile.MergeWeight > 0 ? [.. Names, .. MergeNames, .. MergeNames, .. MergeNames] : Names;
+    public IReadOnlyList<string> Possible { get; } =
+        cluster.Profile.MergeWeight > 0 ? [.. Names, .. MergeNames, .. MergeNames, .. MergeNames] : Names;
 
     private static IReadOnlyList<string> NamesIn(params Type[] types) => [.. types
         .SelectMany(t => t.GetFields(BindingFlags.Public | BindingFlags.Static))
@@ -34,8 +35,8 @@ internal sealed class FaultPlan(StoreCluster cluster)
         .Select(f => (string)f.GetRawConstantValue()!)
         .Order(StringComparer.Ordinal)];
 
-    // An exception at these fail points would end the store's own actors, or the journal and with it the process. The nemesis kills the process there
-    // instead.
+    // An exception at these fail points would end the store's own actors, or the journal and with it the process. The nemesis kills the
+    // process there instead.
     private static readonly HashSet<string> CannotThrow =
     [
         .. typeof(StoreFailPoints).GetFields(BindingFlags.Public | BindingFlags.Static).Select(f => (string)f.GetRawConstantValue()!),

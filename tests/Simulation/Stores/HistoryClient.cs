@@ -5,9 +5,9 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Reads some registers and lists, and writes unique values to some of them. The values that are read show in which order transactions took effect,
-/// and <see cref="IsolationChecker"/> checks whether snapshot isolation allows it. Some transactions lock keys that they only read, some write
-/// without reading.
+/// Reads some registers and lists, and writes unique values to some of them. The values that are read show in which order transactions took
+/// effect, and <see cref="IsolationChecker"/> checks whether snapshot isolation allows it. Some transactions lock keys that they only read,
+/// some write without reading.
 /// </summary>
 internal sealed class HistoryClient(StoreCluster cluster, int number) : TransactionClient(cluster, $"history client {number}")
 {
@@ -56,8 +56,8 @@ internal sealed class HistoryClient(StoreCluster cluster, int number) : Transact
     }
 
     /// <summary>
-    /// Records a transaction for the checker. PD's timestamps serve as its clock: a snapshot must contain every commit that was acknowledged before
-    /// the snapshot's timestamp was issued.
+    /// Records a transaction for the checker. PD's timestamps serve as its clock: a snapshot must contain every commit that was
+    /// acknowledged before the snapshot's timestamp was issued.
     /// </summary>
     private void Record(ulong start, HistoryOutcome outcome, IReadOnlyList<TxnRead> reads, IReadOnlyList<TxnWrite> writes)
     {

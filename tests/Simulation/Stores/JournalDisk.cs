@@ -12,8 +12,8 @@ internal sealed class JournalDisk
         private readonly SortedDictionary<long, RaftAdvanced> _events = [];
         private readonly SortedDictionary<long, RaftTruncated> _snapshots = [];
 
-        // The terms of the entries that a replay of the events would find, from _firstIndex on. They are kept up to date, because the checker asks
-        // for them whenever a peer applies entries.
+        // The terms of the entries that a replay of the events would find, from _firstIndex on. They are kept up to date, because the
+        // checker asks for them whenever a peer applies entries.
         private readonly List<ulong> _terms = [];
         private ulong _firstIndex;
 

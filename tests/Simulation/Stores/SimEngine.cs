@@ -17,7 +17,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     public bool IsClosed { get; set; }
 
     /// <summary>
-    /// Called after each batch, with the regions whose applied index or state it changed, and with the values of the raw rows that it wrote.
+    /// Called after each batch, with the regions whose applied index or state it changed, and with the values of the raw rows that
+    /// it wrote.
     /// </summary>
     public Action<IReadOnlyList<ulong>, IReadOnlyList<byte[]>>? Written { get; set; }
 
@@ -175,8 +176,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     }
 
     /// <summary>
-    /// The rows of a snapshot in its staging folder. The folder is found by its name, as on a real disk: if one object deletes it, it is gone for all
-    /// of them.
+    /// The rows of a snapshot in its staging folder. The folder is found by its name, as on a real disk: if one object deletes it, it is
+    /// gone for all of them.
     /// </summary>
     private sealed class StagedRows(SimEngine engine, (ulong RegionId, ulong Index, ulong Term) folder, DataDisk.Staged staged)
         : IStagedSnapshot

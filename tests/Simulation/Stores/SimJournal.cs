@@ -3,8 +3,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Simulates the group commit of a store's journal. All waiting writes form one batch, which becomes durable as a whole or not at all. Journal and
-/// snapshot store are two actors, so messages to one may overtake messages to the other.
+/// Simulates the group commit of a store's journal. All waiting writes form one batch, which becomes durable as a whole or not at all.
+/// Journal and snapshot store are two actors, so messages to one may overtake messages to the other.
 /// </summary>
 internal sealed class SimJournal
 {
@@ -44,8 +44,8 @@ internal sealed class SimJournal
     });
 
     /// <summary>
-    /// Reads the disk for a recovery: first through the snapshot store, then through the journal. Each waits until all writes that were submitted
-    /// before are durable.
+    /// Reads the disk for a recovery: first through the snapshot store, then through the journal. Each waits until all writes that were
+    /// submitted before are durable.
     /// </summary>
     public void Read(Action<JournalDisk> read) => _snapshots.Post(() => Enqueue(() => _journal.Post(() => Enqueue(() => read(_disk)))));
 

@@ -9,7 +9,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Simulates PD: issues ids and timestamps, and keeps the real <see cref="RegionTable"/> up to date from heartbeats. Messages to it may get lost.
+/// Simulates PD: issues ids and timestamps, and keeps the real <see cref="RegionTable"/> up to date from heartbeats.
+/// Messages to it may get lost.
 /// </summary>
 internal sealed class SimPd(StoreCluster cluster)
 {
@@ -65,8 +66,10 @@ internal sealed class SimPd(StoreCluster cluster)
                     Regions.Report(heartbeat.Region.Id, heartbeat.Leader, heartbeat.Term);
                 return null;
             case RegionHeartbeat heartbeat:
-                return Regions.Find(heartbeat.RegionId) is { Leader: { } leader } told && leader.Id == heartbeat.LeaderId && told.Term == heartbeat.Term
-                    && told.Region.RegionEpoch.Equals(heartbeat.Epoch) ? null : PeerMessage.ReportToPd.Instance;
+                return Regions.Find(heartbeat.RegionId) is { Leader: { } leader } told && leader.Id == heartbeat.LeaderId
+                    && told.Term == heartbeat.Term && told.Region.RegionEpoch.Equals(heartbeat.Epoch)
+                    ? null
+                    : PeerMessage.ReportToPd.Instance;
             case ReportBatchSplitRequest report:
                 foreach (var region in report.Regions)
                     Learn(region);

@@ -211,7 +211,8 @@ internal sealed class SimPeer : IPeerHost
 
     public void ReadLog(LogReadTask task) => _store.RunSlow(
         () => new PeerShell.LogEntriesRead(
-            task.Read, PeerShell.ReadEntries(DurableLog?.Read(task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes) ?? [], task.Read)),
+            task.Read,
+            PeerShell.ReadEntries(DurableLog?.Read(task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes) ?? [], task.Read)),
         Post,
         "reading entries");
 

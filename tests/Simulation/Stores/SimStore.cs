@@ -49,7 +49,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     public SimStore(StoreCluster cluster, ulong id)
     {
         (Cluster, Id) = (cluster, id);
-        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to show bugs.
+        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to
+        // show bugs.
         var spread = 1 / (1 - cluster.Raft.ClockDriftBound) - 1;
         _clockRate = 1 + spread * World.Pick([0.0, 0.999, World.Random.NextDouble()]);
         FailPoints.SetAny(name => cluster.Hits.Hit(this, name));
@@ -106,7 +107,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public TimeSpan DiskLatency => World.Between(TimeSpan.Zero, Cluster.Timeout / 40) * DiskSlowness;
 
-    /// <summary>The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or zero.</summary>
+    /// <summary>
+    /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or zero.
+    /// </summary>
     public TimeSpan DepartsIn => _heldUntil > World.Now ? _heldUntil - World.Now : TimeSpan.Zero;
 
     // ---- start, crash and pause
@@ -264,8 +267,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the process is paused, but not after a
-    /// crash.
+    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the process is paused, but not
+    /// after a crash.
     /// </summary>
     public void Outside(TimeSpan delay, Action action)
     {
@@ -427,7 +430,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         peer.Post(new PeerMessage.WakeUp(lostStoreId));
     }
 
-    /// <summary>Tells this store that another store has left the cluster. This wakes the hibernating peers whose regions have a peer there.</summary>
+    /// <summary>
+    /// Tells this store that another store has left the cluster. This wakes the hibernating peers whose regions have a peer there.
+    /// </summary>
     public void Miss(ulong storeId) => _mailbox.Post(() => _hibernated.Lost(storeId, WakeReason.Membership));
 
     /// <summary>

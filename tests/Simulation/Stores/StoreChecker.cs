@@ -84,7 +84,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
         }
     }
 
-    /// <summary>Checks that all peers apply the same committed entries, and that a peer's own journal holds the entries that it applies.</summary>
+    /// <summary>
+    /// Checks that all peers apply the same committed entries, and that a peer's own journal holds the entries that it applies.
+    /// </summary>
     public void ObserveHandedOut(SimPeer peer, IReadOnlyList<Entry> entries)
     {
         foreach (var entry in entries)
@@ -140,7 +142,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
             () => $"{peer.Name} votes for {before.Vote} and {now.Vote} in term {now.Term}");
     }
 
-    /// <summary>Checks that the log is truncated only up to an index whose data is synced. See 'Applied index' in docs/internals/architecture.md.</summary>
+    /// <summary>
+    /// Checks that the log is truncated only up to an index whose data is synced. See 'Applied index' in docs/internals/architecture.md.
+    /// </summary>
     public void ObserveTruncation(SimPeer peer, RaftTruncated truncated)
     {
         var synced = peer.Store.Data.Synced;
@@ -216,7 +220,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     }
 
     private static bool IsTaking(DataState state, RegionLocalState local) =>
-        local.Region.Peers.Count > 0 && !RegionState.IsMerged(local) && (local.State != PeerState.Tombstone || state.Applied.ContainsKey(local.Region.Id));
+        local.Region.Peers.Count > 0 && !RegionState.IsMerged(local)
+        && (local.State != PeerState.Tombstone || state.Applied.ContainsKey(local.Region.Id));
 
     private void CheckDisjoint(SimStore store, string where, IReadOnlyList<Region> regions)
     {

@@ -10,8 +10,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Sends raw requests one after the other, each to the peer that it takes for the leader. Every attempt is a separate operation with a unique value.
-/// A refused operation must never take effect; one without an answer may.
+/// Sends raw requests one after the other, each to the peer that it takes for the leader. Every attempt is a separate operation with a
+/// unique value. A refused operation must never take effect; one without an answer may.
 /// </summary>
 internal sealed class StoreClient(StoreCluster cluster, int number)
 {
@@ -160,7 +160,8 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     {
         var value = NewValue(operation);
         var request = new RawBatchPutRequest { Cf = cluster.Keys.FamilyOf(operation.Key) };
-        foreach (var key in Enumerable.Range(operation.Key, 5).Where(k => IsIn(operation.Region, k) && cluster.Keys.FamilyOf(k) == request.Cf))
+        foreach (var key in Enumerable.Range(operation.Key, 5)
+            .Where(k => IsIn(operation.Region, k) && cluster.Keys.FamilyOf(k) == request.Cf))
         {
             Begin(operation, key, RegisterAction.Write, $"{value}/{key}");
             request.Pairs.Add(new KvPair { Key = cluster.Keys.Request[key], Value = ByteString.CopyFromUtf8($"{value}/{key}") });

@@ -2,7 +2,9 @@ using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Records the clients' operations on single keys, and the answers. At the end the history of each key must be linearizable.</summary>
+/// <summary>
+/// Records the clients' operations on single keys, and the answers. At the end the history of each key must be linearizable.
+/// </summary>
 internal sealed class StoreHistory(StoreCluster cluster)
 {
     /// <summary>One write or read of a key. Without an answer, a write is uncertain and a read is ignored.</summary>

@@ -13,8 +13,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Injects faults at random times, so that some of them overlap. Also splits and merges regions, transfers leaderships and changes members at bad
-/// moments.
+/// Injects faults at random times, so that some of them overlap. Also splits and merges regions, transfers leaderships and changes members
+/// at bad moments.
 /// </summary>
 internal sealed class StoreNemesis
 {
@@ -119,8 +119,8 @@ internal sealed class StoreNemesis
         var powerFails = _world.Chance(0.6);
         Count($"{(powerFails ? "power failure" : "kill")} of {what}");
         store.Crash(powerFails);
-        // In half of the cases, restart the store almost at once. The data that it lost must not matter even if the other stores have not noticed the
-        // crash.
+        // In half of the cases, restart the store almost at once. The data that it lost must not matter even if the other stores have not
+        // noticed the crash.
         Later(0, _world.Chance(0.5) ? 0.1 : 4, store.Start);
     }
 
@@ -242,8 +242,8 @@ internal sealed class StoreNemesis
     private SimPeer? AnyLeader() => _cluster.Leaders() is { Count: > 0 } leaders ? _world.Pick(leaders) : null;
 
     /// <summary>
-    /// Leaves the leader only the followers that it needs for its lease. Then isolates the leader, and restarts these followers or makes them
-    /// campaign. A follower that breaks its promise would elect another leader while the old lease still holds.
+    /// Leaves the leader only the followers that it needs for its lease. Then isolates the leader, and restarts these followers or makes
+    /// them campaign. A follower that breaks its promise would elect another leader while the old lease still holds.
     /// </summary>
     private void AttackLease()
     {
@@ -370,8 +370,8 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Adds a learner, delays its snapshot, and splits the region meanwhile. The snapshots of the parent and of the new regions reach the learner's
-    /// store in any order.
+    /// Adds a learner, delays its snapshot, and splits the region meanwhile. The snapshots of the parent and of the new regions reach the
+    /// learner's store in any order.
     /// </summary>
     private void SplitUnderSnapshot()
     {
@@ -506,8 +506,8 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Isolates a store that has prepared the merge, and removes its peer from the target region. If the merge is committed nevertheless, the store
-    /// keeps a peer of the source region that no peer of the target takes over.
+    /// Isolates a store that has prepared the merge, and removes its peer from the target region. If the merge is committed nevertheless,
+    /// the store keeps a peer of the source region that no peer of the target takes over.
     /// </summary>
     private void LoseFollower(ulong sourceId, Region target, int patience)
     {

@@ -9,8 +9,8 @@ internal sealed record StoreProfile
     public double Straggle { get; init; } = 0.01;
 
     /// <summary>
-    /// Whether the profile is used only when it is asked for by name. Profiles that were added later need this, because seeds without a name would
-    /// otherwise change their profile.
+    /// Whether the profile is used only when it is asked for by name. Profiles that were added later need this, because seeds without a
+    /// name would otherwise change their profile.
     /// </summary>
     public bool NeedsName { get; init; }
 
@@ -55,16 +55,33 @@ internal sealed record StoreProfile
             PointWeight = 1,
             ThinkTime = 0.2
         },
-        new() { Name = "stores-hibernation", QuietWeight = 6, FaultInterval = 2, MembershipWeight = 1, PointWeight = 2, TransferWeight = 2 },
+        new()
+        {
+            Name = "stores-hibernation",
+            QuietWeight = 6,
+            FaultInterval = 2,
+            MembershipWeight = 1,
+            PointWeight = 2,
+            TransferWeight = 2,
+        },
         new() { Name = "stores-splits", SplitWeight = 8, MembershipWeight = 2, FaultInterval = 0.6 },
         new() { Name = "stores-snapshots", PartitionWeight = 5, MembershipWeight = 6, FaultInterval = 0.6, SplitWeight = 3 },
-        new() { Name = "stores-transactions", TransactionPairs = 2, TransferWeight = 3, SplitWeight = 3, MembershipWeight = 1, ThinkTime = 1 },
+        new()
+        {
+            Name = "stores-transactions",
+            TransactionPairs = 2,
+            TransferWeight = 3,
+            SplitWeight = 3,
+            MembershipWeight = 1,
+            ThinkTime = 1,
+        },
         new() { Name = "stores-points", PointWeight = 20, FaultInterval = 0.5, MembershipWeight = 6, SplitWeight = 3 },
         new() { Name = "stores-sizes", NeedsName = true, SplitBytes = 60, SplitWeight = 1, GetShare = 0.2 },
     ];
 
     /// <summary>
-    /// The profiles in which regions also merge. They have their own list, so that the seeds of the other profiles still mean the same runs.
+    /// The profiles in which regions also merge. They have their own list, so that the seeds of the other profiles still mean the
+    /// same runs.
     /// </summary>
     public static readonly IReadOnlyList<StoreProfile> Merges =
     [

@@ -77,7 +77,9 @@ internal sealed class StoreSimulation
         LoseStoreInSleep();
     }
 
-    /// <summary>Loses a store while all regions hibernate. The regions that it led get other leaders, although no client sends a request.</summary>
+    /// <summary>
+    /// Loses a store while all regions hibernate. The regions that it led get other leaders, although no client sends a request.
+    /// </summary>
     private void LoseStoreInSleep()
     {
         RunUntil("every region hibernates", AllAsleep);
@@ -162,7 +164,8 @@ internal sealed class StoreSimulation
             if (next % 16 == 0 && isReached())
                 return;
             World.Check(
-                _world.Now < deadline, () => $"liveness: after peace was made, not within {timeouts} election timeouts: {goal} ({Describe()})");
+                _world.Now < deadline,
+                () => $"liveness: after peace was made, not within {timeouts} election timeouts: {goal} ({Describe()})");
             Step();
         }
     }

@@ -8,16 +8,16 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Runs Percolator transactions with real requests. They commit in two phases, asynchronously, or in one phase. Sometimes the client dies between two
-/// requests, and other clients have to commit or roll back its transaction.
+/// Runs Percolator transactions with real requests. They commit in two phases, asynchronously, or in one phase. Sometimes the client dies
+/// between two requests, and other clients have to commit or roll back its transaction.
 /// </summary>
 internal abstract class TransactionClient(StoreCluster cluster, string name)
 {
     private readonly TxnCaller _requests = new(cluster, name);
 
     /// <summary>
-    /// The keys that the current transaction has locked in force-lock mode, which succeeds in spite of newer versions, and the for-update timestamps
-    /// of the locks.
+    /// The keys that the current transaction has locked in force-lock mode, which succeeds in spite of newer versions, and the for-update
+    /// timestamps of the locks.
     /// </summary>
     private readonly Dictionary<ByteString, ulong> _forced = [];
 
@@ -46,7 +46,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
             while (!await TryAsync(async () => await AuditAsync(await _requests.TimestampAsync())))
             {
-                // The last garbage collection may still be running, and remove versions that this snapshot needs. Try again with a new timestamp.
+                // The last garbage collection may still be running, and remove versions that this snapshot needs.
+                // Try again with a new timestamp.
             }
 
             IsDone = true;
@@ -87,14 +88,16 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     private static ulong SafeTsOf(SimStore store) => store.IsUp ? store.Progress.SafeTsOf(ByteString.Empty, ByteString.Empty) : 0;
 
     /// <summary>
-    /// Reads keys at the start timestamp, or locks them first and reads their newest values, which no other transaction can change before the
-    /// commit.
+    /// Reads keys at the start timestamp, or locks them first and reads their newest values, which no other transaction can change before
+    /// the commit.
     /// </summary>
     /// <param name="keys">The keys to read. The first one is the primary.</param>
     /// <returns>
-    /// The timestamp of the last lock, or 0 without locks, and the values, null for keys without one. Null if a lock failed or the client died.
+    /// The timestamp of the last lock, or 0 without locks, and the values, null for keys without one. Null if a lock failed or the
+    /// client died.
     /// </returns>
-    protected async Task<(ulong ForUpdate, List<string?> Values)?> ReadAsync(ulong start, IReadOnlyList<ByteString> keys, bool isPessimistic)
+    protected async Task<(ulong ForUpdate, List<string?> Values)?> ReadAsync(
+        ulong start, IReadOnlyList<ByteString> keys, bool isPessimistic)
     {
         var values = new List<string?>();
         var forUpdate = 0ul;
@@ -151,8 +154,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     }
 
     /// <summary>
-    /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of dead clients would otherwise
-    /// stay for ever.
+    /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of dead clients would
+    /// otherwise stay for ever.
     /// </summary>
     private async Task<HistoryOutcome> GiveUpAsync(ulong start, IEnumerable<ByteString> keys, IReadOnlyList<KeyError>? errors)
     {
@@ -215,8 +218,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             var answer = await AskAsync<PrewriteResponse>(mutation.Key, request);
             if (answer is not { Errors.Count: 0 })
             {
-                // An earlier attempt may have written the last lock, which commits an async transaction. Other clients may have found all locks, so
-                // they decide the outcome.
+                // An earlier attempt may have written the last lock, which commits an async transaction. Other clients may have found all
+                // locks, so they decide the outcome.
                 return isAsync && mutation == mutations[^1]
                     ? HistoryOutcome.Unknown : await GiveUpAsync(start, mutations.Select(m => m.Key), answer?.Errors);
             }
@@ -234,7 +237,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         return isAsync ? outcome : told;
     }
 
-    /// <summary>Rolls back a transaction that cannot be committed. The primary comes first, because its state decides the outcome.</summary>
+    /// <summary>
+    /// Rolls back a transaction that cannot be committed. The primary comes first, because its state decides the outcome.
+    /// </summary>
     private async Task<HistoryOutcome> RollBackAsync(ulong start, IEnumerable<ByteString> keys)
     {
         var outcome = HistoryOutcome.Unknown;
@@ -258,7 +263,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         {
             var answer = await AskAsync<CommitResponse>(
                 mutation.Key, new CommitRequest { StartVersion = start, CommitVersion = commit, Keys = { mutation.Key } });
-            // Another client has rolled this transaction back, or pushed its min commit timestamp. Give up: the primary decides the outcome.
+            // Another client has rolled this transaction back, or pushed its min commit timestamp. Give up:
+            // the primary decides the outcome.
             if (answer is not { Error: null })
                 break;
             outcome = HistoryOutcome.Ok;
@@ -363,7 +369,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             }
         }
 
-        World.Coverage.Count(commit == 0 ? "transactions: locks of other clients rolled back" : "transactions: locks of other clients committed");
+        World.Coverage.Count(
+            commit == 0 ? "transactions: locks of other clients rolled back" : "transactions: locks of other clients committed");
         foreach (var key in new[] { found.PrimaryLock, found.Key }.Distinct())
         {
             if (Dies())

@@ -7,9 +7,9 @@ internal enum WriteOutcome
 }
 
 /// <summary>
-/// Simulates the replicated journal of PD. It accepts an event only with the next sequence number, accepts the same event of the same writer again,
-/// and fences every other writer. A write is attempted repeatedly. Attempts and answers can get lost or arrive late, even after the writer has given
-/// up.
+/// Simulates the replicated journal of PD. It accepts an event only with the next sequence number, accepts the same event of the same
+/// writer again, and fences every other writer. A write is attempted repeatedly. Attempts and answers can get lost or arrive late, even
+/// after the writer has given up.
 /// </summary>
 internal sealed class OracleJournal(World world)
 {
@@ -23,7 +23,8 @@ internal sealed class OracleJournal(World world)
     public IReadOnlyList<object> Events => [.. _events.Select(e => e.Event)];
 
     /// <param name="isCut">Returns whether the writer's node is cut off from the journal.</param>
-    public void Write(int writer, int sequenceNr, object @event, Func<bool> isCut, TimeSpan attemptTimeout, TimeSpan deadline, Action<WriteOutcome?> done)
+    public void Write(
+        int writer, int sequenceNr, object @event, Func<bool> isCut, TimeSpan attemptTimeout, TimeSpan deadline, Action<WriteOutcome?> done)
     {
         var isDone = false;
         var end = world.Now + deadline;
@@ -57,7 +58,9 @@ internal sealed class OracleJournal(World world)
         }
     }
 
-    /// <summary>Reads all events that are durable at some moment between the request and the answer, like a read with a read index.</summary>
+    /// <summary>
+    /// Reads all events that are durable at some moment between the request and the answer, like a read with a read index.
+    /// </summary>
     public void Read(Func<bool> isCut, Action<IReadOnlyList<object>> done) => Travel(isCut, () =>
     {
         var found = Events;

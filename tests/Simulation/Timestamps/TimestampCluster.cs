@@ -101,10 +101,11 @@ internal sealed class TimestampCluster
             World.Coverage.Count("issued while the clock was far behind");
         _lastIssued = answer.Last;
         _requestsIssued++;
-        // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected, because timestamps never go
-        // back.
+        // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected, because timestamps
+        // never go back.
         var clocks = OracleNode.Epoch + (long)(World.Now * Nodes.Max(n => n.Rate)).TotalMilliseconds + Nodes.Max(n => n.HighestError);
-        var limit = clocks + (long)Config.Window.TotalMilliseconds + (_incarnations * TimestampOracle<TimestampRequest>.Reserve) + _requestsIssued;
+        var limit = clocks + (long)Config.Window.TotalMilliseconds + (_incarnations * TimestampOracle<TimestampRequest>.Reserve)
+            + _requestsIssued;
         World.Check(
             TimestampLayout.Physical(answer.Last) <= limit,
             () => $"{Show(answer.Last)} is {TimestampLayout.Physical(answer.Last) - clocks} ms ahead of every clock");

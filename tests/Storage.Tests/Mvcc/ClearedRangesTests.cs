@@ -22,7 +22,8 @@ public sealed class ClearedRangesTests : IDisposable
         for (var i = 0; i < items; i++)
         {
             using var snapshot = new CountingSnapshot(_rows.Snapshot());
-            using (var scanner = new SnapshotScanner(snapshot, new ReadView(_now), [], [], expectedKeys: 1, cleared: _cleared, appliedIndex: _now))
+            using (var scanner =
+                new SnapshotScanner(snapshot, new ReadView(_now), [], [], expectedKeys: 1, cleared: _cleared, appliedIndex: _now))
             {
                 Assert.True(scanner.MoveNext());
                 Assert.Equal(MvccRows.Key(Item(i)), scanner.Key);
@@ -89,7 +90,8 @@ public sealed class ClearedRangesTests : IDisposable
             using (snapshot)
             {
                 var start = MvccRows.Key($"key{random.Next(600):D3}");
-                using var scanner = new SnapshotScanner(snapshot, new ReadView(timestamp), start, [], cleared: _cleared, appliedIndex: timestamp);
+                using var scanner = new SnapshotScanner(
+                    snapshot, new ReadView(timestamp), start, [], cleared: _cleared, appliedIndex: timestamp);
                 var found = new List<string>();
                 while (scanner.MoveNext() == true)
                 {

@@ -4,7 +4,9 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Storage.Tests.Mvcc;
 
-/// <summary>Compares encoded records with TiKV's format byte by byte. The hexadecimal strings were derived from that format by hand.</summary>
+/// <summary>
+/// Compares encoded records with TiKV's format byte by byte. The hexadecimal strings were derived from that format by hand.
+/// </summary>
 public class RecordFormatTests
 {
     public static TheoryData<string, WriteRecord> Writes => new()

@@ -13,17 +13,22 @@ namespace TiKvActors.Stress.Bench;
 internal sealed record RegionsStep(string Name, TimeSpan Time, TimeSpan Cpu, long MemoryBytes);
 
 /// <summary>
-/// Runs <c>tkv bench regions</c>: splits a cluster of three processes into many regions, restarts it, restarts one store after the other, and kills one.
+/// Runs <c>tkv bench regions</c>: splits a cluster of three processes into many regions, restarts it, restarts one store after the other,
+/// and kills one.
 /// </summary>
 internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<RegionsStep> done)
 {
     private const int Stores = 3;
 
-    private static readonly TikvClientOptions _options = new() { ConnectTimeout = TimeSpan.FromMinutes(5), CallTimeout = TimeSpan.FromMinutes(5) };
+    private static readonly TikvClientOptions _options =
+        new() { ConnectTimeout = TimeSpan.FromMinutes(5), CallTimeout = TimeSpan.FromMinutes(5) };
 
     /// <summary>The first key of each region but the first one.</summary>
     private readonly List<ReadOnlyMemory<byte>> _keys =
-        [.. Enumerable.Range(1, regions - 1).Select(i => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(i.ToString("D8", CultureInfo.InvariantCulture)))];
+    [
+        .. Enumerable.Range(1, regions - 1)
+            .Select(i => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(i.ToString("D8", CultureInfo.InvariantCulture))),
+    ];
 
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -32,7 +37,8 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
         {
             await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory.FullName, "nodes.log")));
             await using var cluster = await ProcessCluster.StartAsync(
-                ProcessCluster.Options(Path.Combine(directory.FullName, "data"), Stores, Stores), line => log.Write(line + "\n"), cancellation);
+                ProcessCluster.Options(Path.Combine(directory.FullName, "data"), Stores, Stores),
+                line => log.Write(line + "\n"), cancellation);
             await RunAsync(cluster, cancellation);
         }
         finally

@@ -70,8 +70,9 @@ internal sealed record StopMeasured(
     StopKind Kind, IReadOnlyList<int> Nodes, TimeSpan WriteGap, TimeSpan ReadGap, TimeSpan ClientGap, TimeSpan TimestampGap, int Errors);
 
 /// <summary>
-/// Runs <c>tkv bench stops</c>: a cluster of processes under a steady load, in which a node is stopped again and again. It is started again once all
-/// clients are served. The gap in service is what the clients see: the time from the last answer before the interruption to the first one after it.
+/// Runs <c>tkv bench stops</c>: a cluster of processes under a steady load, in which a node is stopped again and again. It is started again
+/// once all clients are served. The gap in service is what the clients see: the time from the last answer before the interruption to the
+/// first one after it.
 /// </summary>
 internal sealed class StopsRun : IAsyncDisposable
 {
@@ -97,7 +98,8 @@ internal sealed class StopsRun : IAsyncDisposable
         (_options, _cluster, _client) = (options, cluster, client);
         _workers =
         [
-            .. Enumerable.Range(0, options.Clients).Select<int, Worker>(i => i % 2 == 0 ? new Writer(client.Raw, i) : new Reader(client.Raw, i)),
+            .. Enumerable.Range(0, options.Clients)
+                .Select<int, Worker>(i => i % 2 == 0 ? new Writer(client.Raw, i) : new Reader(client.Raw, i)),
             .. Enumerable.Range(0, Math.Max(1, options.Clients / 8)).Select(_ => new TimestampTaker(client.Admin)),
         ];
         _load = Task.WhenAll(_workers.Select(w => Task.Run(() => w.RunAsync(_stop.Token))));
@@ -203,7 +205,8 @@ internal sealed class StopsRun : IAsyncDisposable
         var to = region.Region.Peers.First(p => p.Id != region.Leader?.Id);
         return async () =>
         {
-            await UntilAsync(() => BeginsTransferAsync(region.Region.Id, to.StoreId, cancellation), $"PD moves region {region.Region.Id}", cancellation);
+            await UntilAsync(
+                () => BeginsTransferAsync(region.Region.Id, to.StoreId, cancellation), $"PD moves region {region.Region.Id}", cancellation);
             await UntilAsync(
                 async () => (await _client.Admin.GetRegionOfKeyAsync(key, cancellation))!.Leader?.StoreId == to.StoreId,
                 $"store {to.StoreId} leads region {region.Region.Id}", cancellation);
@@ -277,8 +280,8 @@ internal sealed class StopsRun : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the store has applied what the other stores had applied when it was started. From then on it can be part of a majority without
-    /// delaying anyone.
+    /// Waits until the store has applied what the other stores had applied when it was started. From then on it can be part of a majority
+    /// without delaying anyone.
     /// </summary>
     private async Task CaughtUpAsync(NodeProcess node, CancellationToken cancellation)
     {

@@ -3,14 +3,17 @@ using System.Text;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>Defines what the transactions of a check write. Each key is an account, and transactions only move money between accounts. Pure.</summary>
+/// <summary>
+/// Defines what the transactions of a check write. Each key is an account, and transactions only move money between accounts. Pure.
+/// </summary>
 internal static class Accounts
 {
     /// <summary>The balance of an account that no transaction has written yet.</summary>
     private const int Opening = 1000;
 
     /// <param name="id">Unique among all writes, so that each version has one known writer.</param>
-    public static byte[] ValueOf(int balance, string id) => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{balance} {id}"));
+    public static byte[] ValueOf(int balance, string id) =>
+        Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{balance} {id}"));
 
     public static int BalanceOf(byte[]? value) => BalanceOf(value is null ? null : Encoding.ASCII.GetString(value));
 
@@ -23,7 +26,8 @@ internal static class Accounts
             var sum = audit.Values.Sum(BalanceOf);
             if (sum != accounts * Opening)
                 return string.Create(
-                    CultureInfo.InvariantCulture, $"{audit.Name} found a sum of {sum} in {accounts} accounts that began with {Opening} each");
+                    CultureInfo.InvariantCulture,
+                    $"{audit.Name} found a sum of {sum} in {accounts} accounts that began with {Opening} each");
         }
 
         return null;

@@ -47,13 +47,14 @@ internal sealed class CheckReport
             PrintText(output);
     }
 
-    private IEnumerable<(HistoryKind Kind, int Ok, int Failed, int Unknown, int Lost)> Kinds() => _history.Select(o => o.Kind).Distinct().Order()
-        .Select(kind =>
-        {
-            var all = _history.Where(o => o.Kind == kind).ToList();
-            return (kind, all.Count(o => o.Outcome == HistoryOutcome.Ok), all.Count(o => o.Outcome == HistoryOutcome.Failed),
-                all.Count(o => o.Outcome == HistoryOutcome.Unknown), all.Sum(o => o.LostTries));
-        });
+    private IEnumerable<(HistoryKind Kind, int Ok, int Failed, int Unknown, int Lost)> Kinds() =>
+        _history.Select(o => o.Kind).Distinct().Order()
+            .Select(kind =>
+            {
+                var all = _history.Where(o => o.Kind == kind).ToList();
+                return (kind, all.Count(o => o.Outcome == HistoryOutcome.Ok), all.Count(o => o.Outcome == HistoryOutcome.Failed),
+                    all.Count(o => o.Outcome == HistoryOutcome.Unknown), all.Sum(o => o.LostTries));
+            });
 
     private void PrintText(Output output)
     {
@@ -90,7 +91,8 @@ internal sealed class CheckReport
         output.Line($"overlap    several faults at the same time for {Seconds(faults.TimeWithSeveral)} of {Seconds(faults.Length)} s");
         var resumptions = faults.Resumptions(_writes);
         var worst = resumptions.Count == 0 ? "" : $"; after each time, writes resumed within {Seconds(resumptions[0].Length)} s";
-        output.Line($"majority   lost {Text(faults.TimesWithoutMajority)} times, for {Seconds(faults.TimeWithoutMajority)} s in total{worst}");
+        output.Line(
+            $"majority   lost {Text(faults.TimesWithoutMajority)} times, for {Seconds(faults.TimeWithoutMajority)} s in total{worst}");
         foreach (var (what, gap) in Gaps(faults))
         {
             var cause = string.Join("; ", faults.Under(gap).Select(f => f.What));
@@ -117,7 +119,9 @@ internal sealed class CheckReport
     }
 
     private string Verdict => HasPassed
-        ? !_history.Any(o => o.Kind == HistoryKind.Transaction) ? "linearizable" : _verdict.Isolation is null ? "serializable" : "snapshot isolation"
+        ? !_history.Any(o => o.Kind == HistoryKind.Transaction) ? "linearizable"
+            : _verdict.Isolation is null ? "serializable"
+            : "snapshot isolation"
         : !_verdict.IsIsolated ? "NO SNAPSHOT ISOLATION"
         : !_verdict.IsLinearizable
             ? _verdict.Findings.Any(f => f.Verdict == RegisterVerdict.NotLinearizable) ? "NOT LINEARIZABLE" : "UNDECIDED"

@@ -4,7 +4,9 @@ namespace TiKvActors.Stress.Check;
 /// <param name="Found">
 /// For a register, the value that was written last. For a list, all appended values in their order. Empty if the key was absent.
 /// </param>
-/// <param name="IsLocked">Whether the transaction locked the key until its end, so that no other one could change it (SELECT FOR UPDATE).</param>
+/// <param name="IsLocked">
+/// Whether the transaction locked the key until its end, so that no other one could change it (SELECT FOR UPDATE).
+/// </param>
 public sealed record TxnRead(string Key, IReadOnlyList<string> Found, bool IsLocked = false)
 {
     /// <summary>The version that was found; null if the key was absent.</summary>
@@ -19,7 +21,9 @@ public readonly record struct TxnWrite(string Key, string Value);
 /// <param name="Writes">In the order in which they were made. If a register is written several times, the last write counts.</param>
 public sealed record CheckedTransaction(string Name, HistoryOutcome Outcome, IReadOnlyList<TxnRead> Reads, IReadOnlyList<TxnWrite> Writes)
 {
-    /// <summary>A moment before the transaction's snapshot: the transaction must see everything that had ended by then. 0: it may read the past.</summary>
+    /// <summary>
+    /// A moment before the transaction's snapshot: the transaction must see everything that had ended by then. 0: it may read the past.
+    /// </summary>
     public long Began { get; init; }
 
     /// <summary>When the commit was acknowledged, by the clock of <see cref="Began"/>.</summary>

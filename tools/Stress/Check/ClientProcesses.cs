@@ -7,8 +7,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced by another, which has its own
-/// name and its own history. Each process stops when its standard input is closed.
+/// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced by another, which
+/// has its own name and its own history. Each process stops when its standard input is closed.
 /// </summary>
 internal sealed class ClientProcesses(CheckOptions options, string directory, Action<string> messages) : IDisposable
 {
@@ -73,8 +73,8 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, Ac
         string Text(int value) => value.ToString(CultureInfo.InvariantCulture);
         var process = ChildProcess.Start(typeof(ClientProcesses).Assembly,
         [
-            "check-client", "--endpoint", _endpoints, "--routes", _routes, "--name", name, "--clients", Text(clients), "--keys", Text(options.Keys),
-            "--seed", Text(seed), "--history", history, "--workload", CheckOptions.NameOf(options.Workload),
+            "check-client", "--endpoint", _endpoints, "--routes", _routes, "--name", name, "--clients", Text(clients),
+            "--keys", Text(options.Keys), "--seed", Text(seed), "--history", history, "--workload", CheckOptions.NameOf(options.Workload),
         ]);
         process.ErrorDataReceived += (_, line) =>
         {

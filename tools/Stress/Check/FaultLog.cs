@@ -25,8 +25,8 @@ internal sealed class FaultLog
     }
 
     /// <summary>
-    /// Returns how many faults of this kind could not be injected: the store was already in another fault, PD or the region's leader was away, or
-    /// there were enough regions.
+    /// Returns how many faults of this kind could not be injected: the store was already in another fault, PD or the region's leader was
+    /// away, or there were enough regions.
     /// </summary>
     public int Impossible(FaultKind kind)
     {

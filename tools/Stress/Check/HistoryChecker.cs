@@ -43,8 +43,9 @@ public sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyF
 }
 
 /// <summary>
-/// Checks whether the operations on each key of a history are linearizable; every key is absent at first. If each single key is linearizable, all of
-/// them together are. For calls with several keys, nothing more is checked. Transactions use their own keys, and must keep snapshot isolation. Pure.
+/// Checks whether the operations on each key of a history are linearizable; every key is absent at first. If each single key is
+/// linearizable, all of them together are. For calls with several keys, nothing more is checked. Transactions use their own keys, and must
+/// keep snapshot isolation. Pure.
 /// </summary>
 public static class HistoryChecker
 {

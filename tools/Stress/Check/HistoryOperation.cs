@@ -28,7 +28,8 @@ public enum HistoryOutcome
 }
 
 /// <summary>
-/// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command line; null stands for an absent value.
+/// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command line; null stands
+/// for an absent value.
 /// </summary>
 public sealed record HistoryOperation
 {
@@ -57,7 +58,9 @@ public sealed record HistoryOperation
     /// <summary>The keys that were asked for; for a scan, those that it found.</summary>
     public IReadOnlyList<string> Keys { get; init; } = [];
 
-    /// <summary>One value for each key: written or found. For a transaction that writes, the values found before. Empty for reads without a result.</summary>
+    /// <summary>
+    /// One value for each key: written or found. For a transaction that writes, the values found before. Empty for reads without a result.
+    /// </summary>
     public IReadOnlyList<string?> Values { get; init; } = [];
 
     /// <summary>The expected value of a compare-and-swap.</summary>

@@ -19,7 +19,9 @@ public static class HistoryReader
         return history;
     }
 
-    /// <summary>Joins the histories of several processes in one file, which <see cref="Read"/> also accepts. An incomplete last line is left out.</summary>
+    /// <summary>
+    /// Joins the histories of several processes in one file, which <see cref="Read"/> also accepts. An incomplete last line is left out.
+    /// </summary>
     public static async Task JoinAsync(IEnumerable<string> paths, string into, CancellationToken cancellation)
     {
         await using var writer = new StreamWriter(into, append: false);

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Splits calls into effects on single keys. A batch or a scan is one call with many effects, each at its own moment within the time of the call:
-/// RawApi promises no more than that. Pure.
+/// Splits calls into effects on single keys. A batch or a scan is one call with many effects, each at its own moment within the time of the
+/// call: RawApi promises no more than that. Pure.
 /// </summary>
 public static class HistorySplitter
 {
@@ -70,7 +70,8 @@ public static class HistorySplitter
         var tries = call.Completed == RegisterOperation.Never ? call.LostTries + 1 : Math.Max(1, call.LostTries);
         for (var i = 0; i < tries; i++)
             into.Add(
-                RegisterOperation.Write(value, call.Invoked, RegisterOperation.Never, Name(call, $"{what} (outcome unknown)"), isCertain: false));
+                RegisterOperation.Write(
+                    value, call.Invoked, RegisterOperation.Never, Name(call, $"{what} (outcome unknown)"), isCertain: false));
     }
 
     private static void AddSwap(List<RegisterOperation> into, HistoryOperation call)

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the process is killed. The format
-/// is described in docs/internals/testing.md. Thread-safe.
+/// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the process is killed.
+/// The format is described in docs/internals/testing.md. Thread-safe.
 /// </summary>
 public sealed class HistoryWriter : IDisposable
 {

@@ -1,10 +1,10 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Checks whether a history of transactions satisfies snapshot isolation. It doesn't know the store's timestamps, only what each transaction found
-/// and wrote. A transaction that found a version and wrote the key made the next version, and a list shows the order of all its values. The
-/// dependencies between transactions follow from that. A write without a read before it leaves the order open, and what can't be known is not
-/// reported as an anomaly. Pure.
+/// Checks whether a history of transactions satisfies snapshot isolation. It doesn't know the store's timestamps, only what each
+/// transaction found and wrote. A transaction that found a version and wrote the key made the next version, and a list shows the order of
+/// all its values. The dependencies between transactions follow from that. A write without a read before it leaves the order open, and what
+/// can't be known is not reported as an anomaly. Pure.
 /// </summary>
 public sealed class IsolationChecker
 {
@@ -18,7 +18,9 @@ public sealed class IsolationChecker
     private readonly Dictionary<Version, string> _replaced = [];
     private readonly Dictionary<Version, Version> _successors = [];
 
-    /// <summary>Transactions, by key, that wrote the key without reading it. Their versions came after the time when the key was absent.</summary>
+    /// <summary>
+    /// Transactions, by key, that wrote the key without reading it. Their versions came after the time when the key was absent.
+    /// </summary>
     private readonly Dictionary<string, List<int>> _blindWriters = [];
 
     private IsolationChecker(IReadOnlyList<CheckedTransaction> history)
@@ -126,10 +128,13 @@ public sealed class IsolationChecker
         if (_successors.TryAdd(before, after) || _successors[before] == after)
             return null;
         var (one, other) = (_history[_writers[_successors[before]]].Name, _history[_writers[after]].Name);
-        return new IsolationFinding(Anomaly.LostUpdate, $"{one} and {other} have both replaced {before.Value ?? "nothing"} in {before.Key}");
+        return new IsolationFinding(
+            Anomaly.LostUpdate, $"{one} and {other} have both replaced {before.Value ?? "nothing"} in {before.Key}");
     }
 
-    /// <summary>Returns the writers of versions that came after the one a reader found; only the writer of the next version, if that is known.</summary>
+    /// <summary>
+    /// Returns the writers of versions that came after the one a reader found; only the writer of the next version, if that is known.
+    /// </summary>
     private IEnumerable<int> NextWriters(TxnRead read)
     {
         if (_successors.TryGetValue(new Version(read.Key, read.Version), out var next))
@@ -176,7 +181,9 @@ public sealed class IsolationChecker
             return cycle.All(d => d.Kind == DependencyKind.WriteWrite) ? Anomaly.DirtyWrite : Anomaly.CircularInformationFlow;
         if (antis == 1)
             return Anomaly.ReadSkew;
-        return cycle.Zip(cycle.Skip(1).Append(cycle[0])).Any(p => p.First.IsAnti && p.Second.IsAnti) ? Anomaly.LockedWriteSkew : Anomaly.LongFork;
+        return cycle.Zip(cycle.Skip(1).Append(cycle[0])).Any(p => p.First.IsAnti && p.Second.IsAnti)
+            ? Anomaly.LockedWriteSkew
+            : Anomaly.LongFork;
     }
 
     // ---- time
@@ -190,7 +197,8 @@ public sealed class IsolationChecker
                 if (NextWriters(read).Select(w => _history[w]).FirstOrDefault(w => w.Ended < reader.Began) is { } writer)
                     return new IsolationFinding(
                         Anomaly.StaleRead,
-                        $"{reader.Name} found {read.Version ?? "nothing"} in {read.Key}, although {writer.Name} had already written a newer value");
+                        $"{reader.Name} found {read.Version ?? "nothing"} in {read.Key}, "
+                            + $"although {writer.Name} had already written a newer value");
             }
         }
 

@@ -1,7 +1,8 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// The ways in which transactions can affect each other, named after Adya, Berenson and others. Snapshot isolation allows only the last one.
+/// The ways in which transactions can affect each other, named after Adya, Berenson and others. Snapshot isolation allows only the
+/// last one.
 /// </summary>
 public enum Anomaly
 {
@@ -17,7 +18,9 @@ public enum Anomaly
     /// <summary>Two transactions replaced the same version.</summary>
     LostUpdate,
 
-    /// <summary>A snapshot lacks something that was committed before it was taken: timestamps are not monotonic, or a write was lost.</summary>
+    /// <summary>
+    /// A snapshot lacks something that was committed before it was taken: timestamps are not monotonic, or a write was lost.
+    /// </summary>
     StaleRead,
 
     /// <summary>G0: writes of two transactions follow each other in both orders.</summary>
@@ -36,7 +39,8 @@ public enum Anomaly
     LockedWriteSkew,
 
     /// <summary>
-    /// G2: two transactions each read what the other one changes. If they had run one after the other, the second would have seen the change.
+    /// G2: two transactions each read what the other one changes. If they had run one after the other,
+    /// the second would have seen the change.
     /// </summary>
     WriteSkew,
 }

@@ -9,8 +9,8 @@ using OperatorStatus = TiKvActors.Protocol.Pdpb.OperatorStatus;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Injects the planned faults into a cluster and its clients. The plan determines each fault and its time, but not what the cluster is doing at that
-/// moment. So the same seed gives the same faults, but not the same history. Every fault ends by itself.
+/// Injects the planned faults into a cluster and its clients. The plan determines each fault and its time, but not what the cluster is
+/// doing at that moment. So the same seed gives the same faults, but not the same history. Every fault ends by itself.
 /// </summary>
 internal sealed class Nemesis(
     RelayedCluster cluster, ClientProcesses clients, CheckOptions options, IReadOnlyList<PlannedFault> plan, Action<string> messages)
@@ -38,7 +38,8 @@ internal sealed class Nemesis(
     public FaultLog Log { get; } = new();
 
     /// <summary>
-    /// Injects faults for <see cref="CheckOptions.Duration"/>, and waits until the last one has ended. Faults planned for later are left out.
+    /// Injects faults for <see cref="CheckOptions.Duration"/>, and waits until the last one has ended. Faults planned for later are
+    /// left out.
     /// </summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -60,7 +61,9 @@ internal sealed class Nemesis(
         await Task.WhenAll(underWay.Select(f => f.Done));
     }
 
-    /// <summary>Waits until few enough faults are under way. If the fault has to leave a majority alone, it also waits until that majority serves.</summary>
+    /// <summary>
+    /// Waits until few enough faults are under way. If the fault has to leave a majority alone, it also waits until that majority serves.
+    /// </summary>
     private async Task ReadyAsync(PlannedFault fault, List<(PlannedFault Fault, Task Done)> underWay, CancellationToken cancellation)
     {
         bool Is(PlannedFault other) => other.StoresAway(CheckOptions.Stores) > 0;
@@ -302,11 +305,15 @@ internal sealed class Nemesis(
             Volatile.Write(ref _isShuffling, false);
         }
 
-        var done = operators.Where(o => o.Status == OperatorStatus.Success && o.EndedMillis <= (ulong)watch.ElapsedMilliseconds).ToLookup(o => o.Kind);
-        return $"regions shuffled for {Text(fault.Length)}; operators done: {string.Join(", ", _shuffleSchedulers.Select(n => $"{done[n].Count()} {n}"))}";
+        var done = operators.Where(o => o.Status == OperatorStatus.Success && o.EndedMillis <= (ulong)watch.ElapsedMilliseconds)
+            .ToLookup(o => o.Kind);
+        return $"regions shuffled for {Text(fault.Length)}; operators done: "
+            + $"{string.Join(", ", _shuffleSchedulers.Select(n => $"{done[n].Count()} {n}"))}";
     }
 
-    /// <summary>Removes the schedulers of a shuffle, and returns the operators that PD remembers. Retries while other faults keep PD away.</summary>
+    /// <summary>
+    /// Removes the schedulers of a shuffle, and returns the operators that PD remembers. Retries while other faults keep PD away.
+    /// </summary>
     private static async Task<IReadOnlyList<Operator>> EndShuffleAsync(AdminApi admin, CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
@@ -322,14 +329,18 @@ internal sealed class Nemesis(
             catch (TikvException e)
             {
                 if (watch.Elapsed > _pdPatience)
-                    throw new CommandException(ExitCode.Failed, $"PD has not removed the schedulers of a shuffle within {Text(_pdPatience)}: {e.Message}");
+                    throw new CommandException(
+                        ExitCode.Failed, $"PD has not removed the schedulers of a shuffle within {Text(_pdPatience)}: {e.Message}");
                 await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation);
             }
         }
     }
 
-    /// <summary>Waits until the regions with the clients' keys have reached the state, for a few seconds at most: other faults may prevent it.</summary>
-    private async Task<bool> ComesTrueAsync(AdminApi admin, Func<IReadOnlyList<Client.RegionInfo>, bool> isTrue, CancellationToken cancellation)
+    /// <summary>
+    /// Waits until the regions with the clients' keys have reached the state, for a few seconds at most: other faults may prevent it.
+    /// </summary>
+    private async Task<bool> ComesTrueAsync(
+        AdminApi admin, Func<IReadOnlyList<Client.RegionInfo>, bool> isTrue, CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
         while (!isTrue(await RegionsAsync(admin, cancellation)))
@@ -342,7 +353,9 @@ internal sealed class Nemesis(
         return true;
     }
 
-    /// <summary>Returns the regions with the clients' keys, or all regions if there are none. No client would notice a fault in other regions.</summary>
+    /// <summary>
+    /// Returns the regions with the clients' keys, or all regions if there are none. No client would notice a fault in other regions.
+    /// </summary>
     private async Task<IReadOnlyList<Client.RegionInfo>> RegionsAsync(AdminApi admin, CancellationToken cancellation)
     {
         var all = await admin.ListRegionsAsync(cancellation);

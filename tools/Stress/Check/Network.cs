@@ -18,7 +18,9 @@ internal sealed class Network
     /// <summary>Raised with each cut when it begins, on the thread that begins it.</summary>
     public event Action<NetworkCut>? CutBegun;
 
-    /// <summary>Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null stands for a process that is never cut off.</summary>
+    /// <summary>
+    /// Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null stands for a process that is never cut off.
+    /// </summary>
     public async Task ReachesAsync(Party? from, Party? to, CancellationToken cancellation)
     {
         if (from is not { } sender || to is not { } receiver)

@@ -55,13 +55,17 @@ public enum CutDirection
 /// <param name="Number">Counted from 1.</param>
 /// <param name="At">The time since the first fault could begin. The fault begins later if earlier ones were delayed.</param>
 /// <param name="Length">How long a store or client is away, a link is cut, or PD shuffles. Zero if the fault has no duration.</param>
-/// <param name="Store">The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its place.</param>
+/// <param name="Store">
+/// The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its place.
+/// </param>
 public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeSpan Length, int Store)
 {
     /// <summary>Affects a store that leads a region at that time, if PD knows one; else <see cref="Store"/>.</summary>
     public bool MeansLeader { get; init; }
 
-    /// <summary>Whether the fault may begin before the stores of earlier faults serve again. Together with those it may leave less than a majority.</summary>
+    /// <summary>
+    /// Whether the fault may begin before the stores of earlier faults serve again. Together with those it may leave less than a majority.
+    /// </summary>
     public bool MayTakeMajority { get; init; }
 
     /// <summary>Affects all stores.</summary>

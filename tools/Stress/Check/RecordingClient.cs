@@ -2,7 +2,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>A <see cref="RawApi"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged. Thread-safe.</summary>
+/// <summary>
+/// A <see cref="RawApi"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged. Thread-safe.
+/// </summary>
 public sealed class RecordingClient(RawApi client, HistoryWriter history, int number)
 {
     private readonly CallRecorder _recorder = new(history, number);

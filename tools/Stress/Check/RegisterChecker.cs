@@ -11,22 +11,24 @@ public enum RegisterVerdict
 }
 
 /// <param name="FailedAt">
-/// If not linearizable, the index of the operation at whose completion no order was left. Everything that completed before it can be explained.
+/// If not linearizable, the index of the operation at whose completion no order was left. Everything that completed before it can
+/// be explained.
 /// </param>
 public readonly record struct RegisterResult(RegisterVerdict Verdict, int FailedAt = -1);
 
 /// <summary>
-/// Checks whether operations on one register, absent at first, are linearizable. They are if there is an order of their effects, each within the time
-/// of its operation, in which every read and swap finds the value that it did find. Pure.
+/// Checks whether operations on one register, absent at first, are linearizable. They are if there is an order of their effects, each
+/// within the time of its operation, in which every read and swap finds the value that it did find. Pure.
 /// </summary>
 /// <remarks>
-/// The search is Wing and Gong's with Lowe's two improvements: operations are put into order no earlier than a completion requires it, and equal
-/// configurations are searched only once. A configuration is the register's value together with the open operations that have taken place. Four rules
-/// keep the number of configurations small:
+/// The search is Wing and Gong's with Lowe's two improvements: operations are put into order no earlier than a completion requires it, and
+/// equal configurations are searched only once. A configuration is the register's value together with the open operations that have taken
+/// place. Four rules keep the number of configurations small:
 /// <list type="bullet">
 /// <item>A read takes place as soon as its value is there.</item>
 /// <item>An uncertain write whose value was never found has not taken place.</item>
-/// <item>A write may have been overwritten at once by another that took place while it was open. That needs no configuration of its own.</item>
+/// <item>A write may have been overwritten at once by another that took place while it was open. That needs no configuration of
+/// its own.</item>
 /// <item>A write whose readers are all still open takes place, together with them, right before the next write that does.</item>
 /// </list>
 /// </remarks>
@@ -34,7 +36,9 @@ public static class RegisterChecker
 {
     private const int DefaultMaxConfigurations = 50_000;
 
-    /// <param name="maxConfigurations">The limit at any one moment. Beyond it the verdict is <see cref="RegisterVerdict.Undecided"/>.</param>
+    /// <param name="maxConfigurations">
+    /// The limit at any one moment. Beyond it the verdict is <see cref="RegisterVerdict.Undecided"/>.
+    /// </param>
     public static RegisterResult Check(IReadOnlyList<RegisterOperation> operations, int maxConfigurations = DefaultMaxConfigurations) =>
         new Search(operations, maxConfigurations).Run();
 
@@ -76,10 +80,14 @@ public static class RegisterChecker
         private readonly List<Event> _events = [];
         private readonly int[] _invokedAt;
 
-        /// <summary>The last event at which an operation completed that found the value, by value; -1 if the value was never found.</summary>
+        /// <summary>
+        /// The last event at which an operation completed that found the value, by value; -1 if the value was never found.
+        /// </summary>
         private readonly int[] _lastFoundAt;
 
-        /// <summary>The number of reads that find a value, by value. -1 if a swap finds it too, or if not exactly one write makes it.</summary>
+        /// <summary>
+        /// The number of reads that find a value, by value. -1 if a swap finds it too, or if not exactly one write makes it.
+        /// </summary>
         private readonly int[] _readers;
 
         /// <summary>The number of open reads that find a value, by value.</summary>
@@ -201,7 +209,8 @@ public static class RegisterChecker
                 return;
             }
 
-            // The write need not have taken place, or another write overwrote it at once. That it took place now matters only if its value is found later.
+            // The write need not have taken place, or another write overwrote it at once. That it took place now matters only if its value
+            // is found later.
             if (!step.IsCertain || (step.Action == RegisterAction.Write && configuration.BlindAt >= _invokedAt[operation]))
             {
                 next.Add(configuration);

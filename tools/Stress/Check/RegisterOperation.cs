@@ -9,13 +9,15 @@ public enum RegisterAction
     /// <summary>Set the value to <see cref="RegisterOperation.Value"/>, whatever it was before.</summary>
     Write,
 
-    /// <summary>Found <see cref="RegisterOperation.Found"/> and set the value to <see cref="RegisterOperation.Value"/>, in one atomic step.</summary>
+    /// <summary>
+    /// Found <see cref="RegisterOperation.Found"/> and set the value to <see cref="RegisterOperation.Value"/>, in one atomic step.
+    /// </summary>
     Swap,
 }
 
 /// <summary>
-/// One read or write of one register (a key). Null stands for an absent key. All times are of one clock, in any unit. The operation takes effect at
-/// one moment from <see cref="Invoked"/> to <see cref="Completed"/>, both included.
+/// One read or write of one register (a key). Null stands for an absent key. All times are of one clock, in any unit. The operation takes
+/// effect at one moment from <see cref="Invoked"/> to <see cref="Completed"/>, both included.
 /// </summary>
 public sealed record RegisterOperation
 {

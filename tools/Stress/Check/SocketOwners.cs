@@ -48,7 +48,8 @@ internal static class SocketOwners
     {
         try
         {
-            return Directory.EnumerateFiles(string.Create(CultureInfo.InvariantCulture, $"/proc/{process}/fd")).Any(file => TargetOf(file) == socket);
+            return Directory.EnumerateFiles(string.Create(CultureInfo.InvariantCulture, $"/proc/{process}/fd"))
+                .Any(file => TargetOf(file) == socket);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Relays all connections to one port of a store. While the network between the two ends is cut, it holds the data back by not reading it. So the
-/// sender's buffers fill, as they do when a cable is pulled, and everything arrives later, after the cut.
+/// Relays all connections to one port of a store. While the network between the two ends is cut, it holds the data back by not reading it.
+/// So the sender's buffers fill, as they do when a cable is pulled, and everything arrives later, after the cut.
 /// </summary>
 internal sealed class StoreRelay : IAsyncDisposable
 {
@@ -109,7 +109,9 @@ internal sealed class StoreRelay : IAsyncDisposable
 
     private Party? Owner(Socket accepted) => accepted.RemoteEndPoint is IPEndPoint from ? _ownerOf(from.Port, Port) : null;
 
-    /// <summary>Copies data until the sender closes its side, and passes that on too. During a cut, the close is held back like the data.</summary>
+    /// <summary>
+    /// Copies data until the sender closes its side, and passes that on too. During a cut, the close is held back like the data.
+    /// </summary>
     private static async Task PumpAsync(Socket from, Socket to, Func<Task> reaches)
     {
         var buffer = new byte[BufferBytes];

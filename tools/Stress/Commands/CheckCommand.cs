@@ -30,7 +30,8 @@ internal static class CheckCommand
         faults.Validators.Add(result =>
         {
             if (Parse(result.GetValueOrDefault<string>()) is null)
-                result.AddError($"--faults {result.GetValueOrDefault<string>()}: must be none, or some of {Names(Enum.GetValues<FaultKind>())}");
+                result.AddError(
+                    $"--faults {result.GetValueOrDefault<string>()}: must be none, or some of {Names(Enum.GetValues<FaultKind>())}");
         });
         var history = new Option<FileInfo?>("--history")
         {
@@ -47,14 +48,14 @@ internal static class CheckCommand
         var command = new Command("check", """
             Check that a cluster stays consistent and loses no data under faults
 
-            Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops stores,
-            cuts connections between stores and between clients and stores, kills client processes, moves leaders and replicas, and splits and
-            merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and random-merge for a few seconds.
-            Several faults can overlap.
+            Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops
+            stores, cuts connections between stores and between clients and stores, kills client processes, moves leaders and replicas,
+            and splits and merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and random-merge for a
+            few seconds. Several faults can overlap.
 
-            Then it checks that the clients' history is linearizable (with --workload txn: that the transactions had snapshot isolation, and
-            that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and that their
-            replicas are equal.
+            Then it checks that the clients' history is linearizable (with --workload txn: that the transactions had snapshot isolation,
+            and that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and
+            that their replicas are equal.
 
             Exit status 0: all of this is true. 1: it is not; the output shows the operations that prove it.
 
@@ -97,7 +98,8 @@ internal static class CheckCommand
         var history = new Option<string>("--history") { Required = true };
         var workload = Workload();
         var command = new Command(
-            "check-client", "Run a client process of 'tkv bench check' (internal)") { endpoint, routes, name, clients, keys, seed, history, workload };
+            "check-client",
+            "Run a client process of 'tkv bench check' (internal)") { endpoint, routes, name, clients, keys, seed, history, workload };
         command.Hidden = true;
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -121,7 +123,8 @@ internal static class CheckCommand
         return command;
     }
 
-    private static KeyKind KindOf(string? workload) => workload == CheckOptions.NameOf(KeyKind.Transactional) ? KeyKind.Transactional : KeyKind.Raw;
+    private static KeyKind KindOf(string? workload) =>
+        workload == CheckOptions.NameOf(KeyKind.Transactional) ? KeyKind.Transactional : KeyKind.Raw;
 
     private static Option<string> Workload()
     {

@@ -17,8 +17,9 @@ internal static class ManyRegionsCommand
         var command = new Command("regions", """
             Measure how a cluster copes with many regions
 
-            Starts three stores in a temporary directory, and splits the key space. Then it restarts all stores, restarts one store after the
-            other, and kills one. After each step it reads a key of every region, and shows the time that this took, and the stores' CPU time and memory.
+            Starts three stores in a temporary directory, and splits the key space. Then it restarts all stores, restarts one store after
+            the other, and kills one. After each step it reads a key of every region, and shows the time that this took, and the
+            stores' CPU time and memory.
 
             Example: ./tkv bench regions --regions 10000
             """) { regions, idle, json };

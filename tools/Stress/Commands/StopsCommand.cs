@@ -17,14 +17,18 @@ internal static class StopsCommand
         var stops = Numbers.Option("--stops", "Number of stops of each kind", 20, 1, 10_000);
         var warmup = Numbers.Option("--warmup", "Number of stops of each kind before the measurement begins", 0, 0, 1_000);
         var clients = Numbers.Option(
-            "--clients", "Number of concurrent clients: half of them write, half read; one more per eight clients requests timestamps", 32, 2, 10_000);
+            "--clients", "Number of concurrent clients: half of them write, half read; one more per eight clients requests timestamps",
+            32, 2, 10_000);
         var nodes = Numbers.Option("--nodes", "Number of nodes, each with a store and able to run PD", 3, 3, 9);
         var together = Numbers.Option("--together", "Number of nodes to stop at the same time, a minority", 1, 1, 4);
         var kind = Choice(
-            "--kind", "How to stop nodes: kill (SIGKILL), stop (orderly), pause (SIGSTOP), or both (kill, then stop). Without stopping a node: transfer (of a "
+            "--kind",
+            "How to stop nodes: kill (SIGKILL), stop (orderly), pause (SIGSTOP), or both (kill, then stop). "
+                + "Without stopping a node: transfer (of a "
                 + "region's leader) or split (of a region)", "both", "kill", "stop", "pause", "transfer", "split");
         var node = Choice(
-            "--node", "Node to stop: leader (of the region with the clients' keys), pd (the node that runs PD), or each in turn", "leader", "pd", "each");
+            "--node", "Node to stop: leader (of the region with the clients' keys), pd (the node that runs PD), or each in turn",
+            "leader", "pd", "each");
         var json = new Option<bool>("--json") { Description = "Print the result as one JSON document" };
         var command = new Command("stops", """
             Measure how long clients wait when a node stops, or when a region changes
@@ -42,7 +46,8 @@ internal static class StopsCommand
             var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, parsed.GetValue(json));
             if (parsed.GetValue(together) * 2 >= parsed.GetValue(nodes))
                 throw new CommandException(
-                    ExitCode.BadUsage, $"--together {parsed.GetValue(together)}: a majority of the {parsed.GetValue(nodes)} nodes must keep running");
+                    ExitCode.BadUsage,
+                    $"--together {parsed.GetValue(together)}: a majority of the {parsed.GetValue(nodes)} nodes must keep running");
             var options = new StopsOptions
             {
                 Stops = parsed.GetValue(stops),
