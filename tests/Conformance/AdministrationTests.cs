@@ -95,7 +95,8 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
         {
             Roles = [TikvRoles.Client],
             Port = 0,
-            Members = [$"1@127.0.0.1:{_port}"],
+            // The node must not join the shared cluster, whose members another test counts.
+            Members = ["1@127.0.0.1:1"],
             Config = ConfigurationFactory.ParseString($"tikv.grpc.pd-port = {port}"),
         });
         var refusal = await Assert.ThrowsAsync<PortInUseException>(() => late.StartAsync());

@@ -64,6 +64,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
     /// <summary>Runs three members of the meta group on one machine, with ports in no particular order. One of them has no store.</summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Every_node_reports_the_addresses_of_all_nodes_on_any_ports()
     {
         await Task.WhenAll(
@@ -86,6 +87,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Clients_are_served_while_PD_runs_on_a_node_without_gRPC_ports()
     {
         const string NoPorts = "tikv.grpc.enabled = off";

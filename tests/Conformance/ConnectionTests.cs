@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using Akka.Configuration;
 using Google.Protobuf;
+using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 
@@ -10,6 +11,7 @@ namespace TiKvActors.Conformance;
 /// Tests connections that begin with unusual or invalid bytes, end without notice, or don't read responses, and both versions of HTTP on
 /// one port.
 /// </summary>
+[Collection(AloneCollection.Name)]
 public sealed class ConnectionTests : IAsyncLifetime
 {
     private static readonly byte[] _preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray();

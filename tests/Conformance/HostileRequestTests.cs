@@ -1,11 +1,13 @@
 using System.IO.Compression;
 using Google.Protobuf;
+using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 
 /// <summary>
 /// Sends invalid requests. Each must get a status and use no more memory than its bytes, and the next request must be served.
 /// </summary>
+[Collection(AloneCollection.Name)]
 public sealed class HostileRequestTests : IAsyncLifetime
 {
     private const int MaxReceiveBytes = 1 << 20;

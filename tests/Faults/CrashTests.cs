@@ -14,7 +14,7 @@ public sealed class CrashTests
     [GccFact]
     public async Task Nothing_acknowledged_is_lost_by_losses_of_power()
     {
-        using var run = new CrashRun(new CrashOptions { Rounds = 6, Seed = 12, PowerLoss = true }, TextWriter.Null);
+        using var run = new CrashRun(new CrashOptions { Rounds = Tier.Count(2, full: 6), Seed = 12, PowerLoss = true }, TextWriter.Null);
         await run.RunAsync();
     }
 

@@ -137,7 +137,7 @@ public sealed class FaultFsTests
         using var fs = new FaultFs();
         var random = new Random();
         var (synced, loss) = (0ul, "");
-        for (var round = 1; round <= 30; round++)
+        for (var round = 1; round <= Tier.Count(8, full: 30); round++)
         {
             using var probe = Start(fs, ["endless-rows"]);
             var said = await probe.StandardOutput.ReadLineAsync();

@@ -52,7 +52,9 @@ public class DependencyTests
     public void Dependencies_between_the_folders_of_a_project_point_one_way(string project)
     {
         var types = new ArchLoader().LoadAssemblies(Assembly.Load(project)).Build().Types;
-        var uses = types.SelectMany(t => t.Dependencies).Where(d => d.Target is not ArchUnitNET.Domain.GenericParameter)
+        // Function pointers have no namespace.
+        var uses = types.SelectMany(t => t.Dependencies)
+            .Where(d => d.Target is not ArchUnitNET.Domain.GenericParameter && d.Target.Namespace is not null)
             .GroupBy(
                 d => (From: d.Origin.Namespace.FullName, To: d.Target.Namespace.FullName), d => $"{d.Origin.Name} uses {d.Target.Name}")
             .Where(u => u.Key.From != u.Key.To && !_publicNamespaces.Contains(u.Key.To))

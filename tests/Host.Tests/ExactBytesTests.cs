@@ -57,6 +57,7 @@ public class ExactBytesTests(SharedPlayground cluster)
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData("tkv raw get locale")]
     [InlineData("tkv raw get locale --json")]
     [InlineData("tkv raw scan locale localf")]
@@ -81,6 +82,7 @@ public class ExactBytesTests(SharedPlayground cluster)
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData("raw import -", "refused:a\\t1\\nrefused:\\xe8\\t2\\n")]
     [InlineData("raw import -", "\\xef\\xbb\\xbfrefused:a\\t1\\nrefused:\\xe8\\t2\\n")]
     [InlineData("txn run -", "put refused:\\xe8 2\\n")]

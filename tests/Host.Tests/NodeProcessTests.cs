@@ -4,6 +4,7 @@ using TiKvActors.Stress;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests a store in a separate process, which reads commands from its standard input.</summary>
+[Trait("Tier", "Full")]
 public class NodeProcessTests
 {
     [Fact]

@@ -72,6 +72,7 @@ public class PlaygroundTests
     }
 
     [Theory]
+    [Trait("Tier", "Full")]
     [InlineData(2552)]
     [InlineData(8560)]
     public async Task A_port_in_use_is_named(int port)

@@ -13,6 +13,7 @@ namespace TiKvActors.Host.Tests;
 public class ServerTests(ITestOutputHelper print)
 {
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Cluster_of_three_survives_the_loss_of_any_server()
     {
         await using var cluster = new ServerCluster(3, print);

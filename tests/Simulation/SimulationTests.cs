@@ -28,18 +28,29 @@ public class SimulationTests
 
     public static TheoryData<string> Levels => [.. SimLevel.All.Select(l => l.Name)];
 
+    /// <summary>In the full tier, all levels together take about ten minutes of one core.</summary>
     [Theory]
-    [MemberData(nameof(Levels))]
-    public void Simulation_of_the_first_seeds_finds_no_violation(string name) => RunSeeds(SimLevel.Of(name), 150);
-
-    /// <summary>All levels together take about ten minutes of one core.</summary>
-    [Theory]
-    [Trait("Tier", "Full")]
     [MemberData(nameof(Levels))]
     public void Simulation_of_many_seeds_finds_no_violation(string name)
     {
         var level = SimLevel.Of(name);
-        var coverage = RunSeeds(level, 3_000);
+        var coverage = new Coverage();
+        var failures = new List<string>();
+        Parallel.For(1, Tier.Count(75, full: 3_000) + 1, seed =>
+        {
+            var result = level.Run(seed, null, level.DefaultSteps, null);
+            lock (coverage)
+            {
+                coverage.Add(result.Coverage);
+                if (result.Failure is not null)
+                    failures.Add($"seed {seed} ({result.Profile}): {result.Failure}");
+                if (result.Steps < Simulation.MinSteps || result.Faults < Simulation.MinFaults)
+                    failures.Add($"seed {seed}: only {result.Steps} steps and {result.Faults} faults");
+            }
+        });
+        Assert.Empty(failures);
+        if (!Tier.IsFull)
+            return;
         // If the seeds never met one of these situations, the result proves little.
         foreach (var probe in level.Probes)
             Assert.True(coverage[probe] > 0, $"never met: {probe}\n{coverage}");
@@ -111,27 +122,6 @@ public class SimulationTests
         level.Run(7, null, level.DefaultSteps, second);
         Assert.True(first.ToString().Length > 10_000);
         Assert.Equal(first.ToString(), second.ToString());
-    }
-
-    /// <summary>Runs the seeds from 1 to <paramref name="seeds"/>, and returns the situations that they met.</summary>
-    private static Coverage RunSeeds(SimLevel level, int seeds)
-    {
-        var coverage = new Coverage();
-        var failures = new List<string>();
-        Parallel.For(1, seeds + 1, seed =>
-        {
-            var result = level.Run(seed, null, level.DefaultSteps, null);
-            lock (coverage)
-            {
-                coverage.Add(result.Coverage);
-                if (result.Failure is not null)
-                    failures.Add($"seed {seed} ({result.Profile}): {result.Failure}");
-                if (result.Steps < Simulation.MinSteps || result.Faults < Simulation.MinFaults)
-                    failures.Add($"seed {seed}: only {result.Steps} steps and {result.Faults} faults");
-            }
-        });
-        Assert.Empty(failures);
-        return coverage;
     }
 
     [DllImport("libc", EntryPoint = "setpriority")]

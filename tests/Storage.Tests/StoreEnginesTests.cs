@@ -123,7 +123,7 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetMetaMembership(new MetaMembership { MemberId = 3 });
         _store.Close();
         Directory.Delete(Path.Combine(_store.Directory, lost), true);
-        Assert.Contains("member replace 3", Assert.Throws<CorruptionException>(() => _store.Reopen()).Message);
+        Assert.Contains("ReplaceMemberAsync(3, ", Assert.Throws<CorruptionException>(() => _store.Reopen()).Message);
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
@@ -7,6 +8,11 @@ namespace TiKvActors.Storage.Engines;
 internal static class RocksDbExtensions
 {
     /// <summary>Returns an iterator over the keys in [start, end).</summary>
+    /// <remarks>
+    /// Only a field of the iterator keeps the options and their bounds alive. If this method were inlined, the JIT could allocate the
+    /// iterator on the stack and drop that field.
+    /// </remarks>
+    [MethodImpl(MethodImplOptions.NoInlining)]
     public static Iterator NewRangeIterator(this RocksDb db, byte[] start, byte[] end, ColumnFamilyHandle? family = null) =>
         db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
 

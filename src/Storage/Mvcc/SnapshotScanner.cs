@@ -119,11 +119,11 @@ public sealed class SnapshotScanner : IDisposable
 
     public void Dispose()
     {
+        _writes.Dispose();
+        _locks?.Dispose();
         // The cursor has no key after a failed read, so end the run at the last key that was passed.
         if (_search is not null)
             EndRun(Key);
-        _writes.Dispose();
-        _locks?.Dispose();
     }
 
     private bool PassKey()
@@ -157,7 +157,7 @@ public sealed class SnapshotScanner : IDisposable
     {
         _window.Clear();
         _next = 0;
-        _keyEnd = 0;
+        _keyStart = _keyEnd = 0;
         for (var valueBytes = 0; _window.Count < _windowKeys && _keyEnd + valueBytes < MaxWindowBytes && _writes.Valid;)
         {
             if (_cleared is not null && _maySkip && TrySkip(MvccKeys.RegionKeyOf(_writes.Key)))

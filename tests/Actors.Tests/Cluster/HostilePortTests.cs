@@ -15,6 +15,7 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Sends random bytes and invalid messages to the ports of nodes under load.</summary>
+[Trait("Tier", "Full")]
 public sealed class HostilePortTests
 {
     private const int Seed = 3;

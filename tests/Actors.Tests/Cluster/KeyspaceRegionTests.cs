@@ -3,6 +3,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Each keyspace gets its own regions soon after it has been created.</summary>
+[Trait("Tier", "Full")]
 public sealed class KeyspaceRegionTests
 {
     [Fact]

@@ -58,6 +58,7 @@ public sealed class MergeTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task PD_merges_the_regions_of_a_range_that_was_emptied()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.pd.split-merge-interval = 0s\ntikv.pd.merge-schedule-limit = 0");

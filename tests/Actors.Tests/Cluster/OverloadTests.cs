@@ -4,15 +4,9 @@ using TiKvActors.Client;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
+using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Cluster;
-
-/// <summary>These tests measure the memory of the process, so no other tests run at the same time.</summary>
-[CollectionDefinition(Name, DisableParallelization = true)]
-public sealed class AloneCollection
-{
-    public const string Name = "alone";
-}
 
 /// <summary>
 /// Sends more requests than a node accepts. The node must answer every request, and refuse excess ones with a back-off. No acknowledged

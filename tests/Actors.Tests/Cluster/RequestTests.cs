@@ -24,7 +24,7 @@ public sealed class RequestTests(ThreeNodes shared)
         Assert.Contains("8192", (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key(new string('k', 8193)) })).Error);
         var large =
             await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Value = ByteString.CopyFrom(new byte[8 << 20]) });
-        Assert.Contains("8388609", large.Error);
+        Assert.Contains($"{(8 << 20) + Own("k").Length}", large.Error);
         Assert.Contains("8388608", large.Error);
         Assert.Contains("invalid key mode", (await Ask<RawGetResponse>(new RawGetRequest { Key = ByteString.CopyFromUtf8("k") })).Error);
         Assert.Contains("nosuch", (await Ask<RawGetResponse>(new RawGetRequest { Key = Key("k"), Cf = "nosuch" })).Error);

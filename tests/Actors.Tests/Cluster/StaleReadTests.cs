@@ -13,11 +13,13 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// <summary>Replica reads and stale reads, which followers answer, too, on a real cluster.</summary>
 public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixture<StaleReadTests.OneRegion>, IAsyncLifetime
 {
+    private const string Config = "tikv.store.safe-ts-interval = 50ms";
+
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly TxnKeySpace Keys = new(APIVersion.V2, KeyspaceId.Default);
 
-    private readonly TestCluster _cluster = shared.Cluster;
     private readonly byte[] _key = Encoding.UTF8.GetBytes(shared.NewPrefix() + "k");
+    private TestCluster _cluster = shared.Cluster;
     private TikvClient _tikv = null!;
 
     private TransactionApi Transactions => _tikv.Transactions;
@@ -110,6 +112,11 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
     [Fact]
     public async Task Lock_holds_back_the_safe_timestamp()
     {
+        // The shared cluster advances its safe timestamps already, so they could pass the start before the lock is written.
+        await using var cluster = _cluster = await TestCluster.StartAsync(config: Config);
+        await _tikv.DisposeAsync();
+        await InitializeAsync();
+
         var start = (await Transactions.SnapshotAsync()).Timestamp;
         var key = Keys.ToRequestKey(_key);
         var mutation = new Mutation { Op = Op.Put, Key = key, Value = ByteString.CopyFromUtf8("v") };
@@ -161,5 +168,5 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
     }
 
     /// <summary>A cluster whose only region is never split, so that the safe timestamp of a store is that of the region.</summary>
-    public sealed class OneRegion() : SharedCluster(3, "tikv.store.safe-ts-interval = 50ms");
+    public sealed class OneRegion() : SharedCluster(3, Config);
 }

@@ -8,10 +8,10 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Stores that are removed, replaced and moved by hand, under load.</summary>
+[Trait("Tier", "Full")]
 public sealed class StoreRemovalTests
 {
     [Fact]
-    [Trait("Tier", "Full")]
     public async Task Live_store_is_removed_and_refused_when_it_starts_again()
     {
         await using var cluster = await TestCluster.StartAsync(4, "tikv.pd.initial-stores = 3");
@@ -95,7 +95,6 @@ public sealed class StoreRemovalTests
     }
 
     [Fact]
-    [Trait("Tier", "Full")]
     public async Task Destroyed_store_is_replaced_at_the_same_address()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.pd.store-disconnect-time = 3s");
@@ -126,7 +125,6 @@ public sealed class StoreRemovalTests
     }
 
     [Fact]
-    [Trait("Tier", "Full")]
     public async Task Store_that_restarts_at_another_address_is_found_by_peers_and_clients()
     {
         // The heartbeat intervals are so long that no heartbeat announces the new address.
@@ -165,7 +163,6 @@ public sealed class StoreRemovalTests
     /// The test has no host. In production, the host would stop the node, and PD on it, when the store has been removed.
     /// </summary>
     [Fact]
-    [Trait("Tier", "Full")]
     public async Task Store_removal_waits_until_the_meta_group_member_on_its_node_is_removed()
     {
         // The last store asks PD less often, so most probably it joins too late to get a peer of the first region.

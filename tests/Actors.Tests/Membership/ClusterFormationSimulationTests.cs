@@ -16,7 +16,7 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     {
         var causes = new Dictionary<RestartCause, int>();
         var (incarnations, restarts) = (0, 0);
-        for (var seed = 1; seed <= 1000; seed++)
+        for (var seed = 1; seed <= Tier.Count(200, full: 1000); seed++)
         {
             var simulation = new FormationSimulation(seed, voters: seed % 3 == 0 ? 5 : 3, others: seed % 4);
             try
@@ -39,6 +39,8 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
         }
 
         output.WriteLine($"{incarnations} incarnations; started again: {string.Join(", ", causes.Select(c => $"{c.Key} {c.Value}"))}");
+        if (!Tier.IsFull)
+            return;
         // The situations that the simulation is meant for must have occurred.
         Assert.True(incarnations > 1500, $"{incarnations} incarnations");
         foreach (var cause in new[] { RestartCause.Downed, RestartCause.OutdatedIncarnation, RestartCause.Forgotten })
@@ -48,7 +50,7 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     [Fact]
     public void Cluster_start_without_faults_makes_one_incarnation_and_restarts_no_node()
     {
-        for (var seed = 1; seed <= 200; seed++)
+        for (var seed = 1; seed <= Tier.Count(30, full: 200); seed++)
         {
             var simulation = new FormationSimulation(seed, voters: 3, others: 2);
             simulation.StartAll();

@@ -12,6 +12,7 @@ namespace TiKvActors.Host.Tests.Sessions;
 /// Tests sessions whose owner is alive but idle. The owner runs on a member of the cluster, so the session would also end if the
 /// owner stopped.
 /// </summary>
+[Trait("Tier", "Full")]
 public sealed class SessionIdleTests
 {
     [Fact]
