@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft;
 
-// Who leads: elections, the leader's heartbeats and transfers, the proof of leadership that reads need, and idle groups.
+// Leadership: elections, the leader's heartbeats and transfers, the proof of leadership that reads need, and idle groups.
 //
 //                      timeout                majority says "you could"           majority votes
 //   Follower ------------------> PreCandidate ---------------------> Candidate ------------------> Leader
