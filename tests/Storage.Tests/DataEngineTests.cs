@@ -44,23 +44,31 @@ public sealed class DataEngineTests : IDisposable
         Assert.Null(data.ReadRegionState(8));
     }
 
+    /// <summary>
+    /// RocksDB estimates the rows in memory from a random sample of a few dozen, so one estimate in a hundred is off by half. The sum over
+    /// many ranges is not.
+    /// </summary>
     [Theory]
-    [InlineData(500, 0, false)]
-    [InlineData(100_000, 0.5, false)]
-    [InlineData(100_000, 0.05, true)]
-    public void Size_of_a_range_is_estimated_from_memory_and_table_files(int rows, double tolerance, bool isFlushed)
+    [InlineData(500, 1, 0, false)]
+    [InlineData(100_000, 50, 0.3, false)]
+    [InlineData(100_000, 1, 0.05, true)]
+    public void Size_of_a_range_is_estimated_from_memory_and_table_files(int rows, int ranges, double tolerance, bool isFlushed)
     {
         Write(batch =>
         {
             for (var i = 0; i < 2 * rows; i++)
-                batch.Put(ColumnFamily.Default, Encoding.ASCII.GetBytes($"{i:0000000}"), Encoding.ASCII.GetBytes(new string('v', 93)));
+                batch.Put(ColumnFamily.Default, Key(i), Encoding.ASCII.GetBytes(new string('v', 93)));
         });
         // Opening the engine writes the rows of its log to a table file.
         if (isFlushed)
             _store.Reopen();
-        var size = _store.Engines.Data.EstimateSize("0000000"u8, Encoding.ASCII.GetBytes($"{rows:0000000}"));
+        var size = new RangeSize();
+        for (var i = 0; i < rows; i += rows / ranges)
+            size += _store.Engines.Data.EstimateSize(Key(i), Key(i + rows / ranges));
         Assert.InRange(size.Rows, rows * (1 - tolerance), rows * (1 + tolerance));
         Assert.InRange(size.Bytes, rows * 100 * (1 - tolerance), rows * 100 * (1 + tolerance));
+
+        static byte[] Key(int row) => Encoding.ASCII.GetBytes($"{row:0000000}");
     }
 
     [Fact]
