@@ -27,14 +27,15 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
     [Fact]
     public void Flipped_bit_is_detected_or_makes_no_difference()
     {
-        var flips = int.Parse(Environment.GetEnvironmentVariable("TKV_FLIPS") ?? "200", CultureInfo.InvariantCulture);
+        var flips = Environment.GetEnvironmentVariable("TKV_FLIPS") is { } count ? int.Parse(count, CultureInfo.InvariantCulture)
+            : Tier.Count(70, 200);
         var outcomes = new Dictionary<string, int>();
         for (var seed = 1; seed <= flips; seed++)
         {
             var random = new Random(seed);
             CopyOriginal();
             var kinds = _original.Files.GroupBy(Kind).OrderBy(g => g.Key, StringComparer.Ordinal).ToList();
-            var ofKind = kinds[random.Next(kinds.Count)].ToList();
+            var ofKind = kinds[seed % kinds.Count].ToList();
             var file = ofKind[random.Next(ofKind.Count)];
             var path = Path.Combine(_copy.Directory, file);
             var (offset, bit) = (random.NextInt64(new FileInfo(path).Length), random.Next(8));
