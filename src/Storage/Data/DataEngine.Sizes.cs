@@ -22,7 +22,7 @@ public sealed partial class DataEngine
 
     /// <summary>
     /// Estimates the size of the rows in [start, end). An empty end means no upper bound. A small range is counted exactly. For a larger
-    /// one, the number of rows follows from the size of its first rows. The part that is still in memory is sampled, and can be off by half.
+    /// one, the number of rows follows from the size of its first rows. The part that is in memory is sampled, and can be off by half.
     /// </summary>
     public RangeSize EstimateSize(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
