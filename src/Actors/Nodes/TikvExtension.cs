@@ -45,10 +45,12 @@ public sealed class TikvExtension : IExtension
     private volatile StoreEngines? _serving;
 
     /// <exception cref="ArgumentException">A setting is missing or out of its range.</exception>
+    /// <exception cref="Akka.Configuration.ConfigurationException">A setting of Akka would endanger the node's data.</exception>
     public TikvExtension(ExtendedActorSystem system)
     {
         _system = system;
         Settings = SettingsOf(system);
+        AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
         Address = $"{address.Host}:{address.Port}";
         Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup ? setup.Value : ClientAddresses.None;

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using Akka.Persistence;
+using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Regions;
@@ -42,7 +43,9 @@ internal sealed class JournalWriter : UntypedActor
     private const int Together = 0;
     private const int Alone = 1;
 
-    private readonly IActorRef _journal = Akka.Persistence.Persistence.Instance.Apply(Context.System).JournalFor("");
+    private readonly IActorRef _journal =
+        Akka.Persistence.Persistence.Instance.Apply(Context.System).JournalFor(StorageHocon.JournalPluginId);
+
     private List<IPersistentEnvelope> _waiting = [];
 
     public static Props Props() => Akka.Actor.Props.Create(() => new JournalWriter());

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Event;
 using Akka.Persistence;
 using Google.Protobuf;
+using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -54,6 +55,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         _start = start;
         _applier = services.ApplierOf(start.RegionId);
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
+        JournalPluginId = StorageHocon.JournalPluginId;
+        SnapshotPluginId = StorageHocon.SnapshotPluginId;
         _shell = new PeerShell(this, start);
     }
 

@@ -1,0 +1,66 @@
+using Akka.Actor;
+using Akka.Configuration;
+using Akka.Dispatch;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Serialization;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>
+/// Refuses settings of Akka that apply to the whole actor system, and with which a node would lose data or could not read it again. Where
+/// Akka allows it, the node's actors and plugins have settings of their own instead.
+/// </summary>
+internal static class AkkaSettingsCheck
+{
+    private const string AdapterBindings = "akka.persistence.journal-plugin-fallback.event-adapter-bindings";
+    private const string FrameSize = "akka.remote.dot-netty.tcp.maximum-frame-size";
+
+    /// <exception cref="ConfigurationException">The actor system has such a setting; the message names it.</exception>
+    public static void Run(ExtendedActorSystem system, TikvSettings settings)
+    {
+        CheckSerializer(system);
+        CheckEventAdapters(system.Settings.Config);
+        if (system.Mailboxes.Lookup(Mailboxes.DefaultMailboxId) is BoundedMailbox or BoundedDequeBasedMailbox)
+        {
+            throw new ConfigurationException(
+                "akka.actor.default-mailbox.mailbox-type must not be bounded: a full mailbox would drop committed writes on their way to "
+                    + "the disk. Give the application's actors a mailbox of their own");
+        }
+
+        if (system.Settings.Config.GetByteSize(FrameSize, null) is { } frame && frame < settings.Peer.Raft.MaxEntryBytes)
+        {
+            throw new ConfigurationException(
+                $"{FrameSize} must be at least {settings.Peer.Raft.MaxEntryBytes} bytes, or tikv.region.max-entry-size must be lower: "
+                    + "a region would stop for good at the first write that is too large to be sent to its other replicas");
+        }
+    }
+
+    /// <summary>Journals record the serializer of each event, so they could be read only as long as another one stays configured.</summary>
+    private static void CheckSerializer(ExtendedActorSystem system)
+    {
+        var serializer = system.Serialization.FindSerializerForType(typeof(RaftAdvanced));
+        if (serializer is not ProtocolSerializer)
+        {
+            throw new ConfigurationException(
+                $"akka.actor.serialization-bindings gives the node's own messages to {serializer.GetType().FullName}. "
+                    + "Bind the application's classes themselves, not Google.Protobuf.IMessage");
+        }
+    }
+
+    /// <summary>Every journal plugin inherits these bindings, and can't remove them.</summary>
+    private static void CheckEventAdapters(Config config)
+    {
+        if (!config.HasPath(AdapterBindings))
+            return;
+        foreach (var (name, _) in config.GetConfig(AdapterBindings).AsEnumerable())
+        {
+            if (Type.GetType(name) is { } bound && Manifests.All.Any(m => bound.IsAssignableFrom(m.Message.ClrType)))
+            {
+                throw new ConfigurationException(
+                    $"{AdapterBindings} has \"{name}\", so an adapter would change the node's own events. "
+                        + "Move the binding to the section of the application's journal plugin");
+            }
+        }
+    }
+}
