@@ -9,5 +9,10 @@ namespace TiKvActors.Actors;
 /// <param name="ForgottenTimeout">
 /// How long a system may count itself as a member although the voters don't confirm it. Then it has to restart.
 /// </param>
+/// <param name="QuarantineTimeout">
+/// How long a system without a majority of the voters waits for a running voter that it has quarantined to restart. Then it
+/// restarts itself.
+/// </param>
 internal sealed record FormationSettings(
-    TimeSpan RetryInterval, TimeSpan CheckInterval, TimeSpan AnswerTimeout, TimeSpan JoinTimeout, TimeSpan ForgottenTimeout);
+    TimeSpan RetryInterval, TimeSpan CheckInterval, TimeSpan AnswerTimeout, TimeSpan JoinTimeout, TimeSpan ForgottenTimeout,
+    TimeSpan QuarantineTimeout);

@@ -186,7 +186,8 @@ public sealed partial record TikvSettings
             Positive(config, "cluster.check-interval"),
             Positive(config, "cluster.answer-timeout"),
             Positive(config, "cluster.join-timeout"),
-            Positive(config, "cluster.forgotten-timeout"));
+            Positive(config, "cluster.forgotten-timeout"),
+            Positive(config, "cluster.quarantine-timeout"));
     }
 
     /// <summary>Reads only <c>tikv.sharding</c>, for a system that may have no store.</summary>

@@ -65,7 +65,7 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
             return now;
         var status = await AskPdAsync<GetStoreStatusResponse>(
             system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
-        return now with { Warnings = status?.Replication?.Warnings ?? [] };
+        return now with { Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? []] };
     }
 
     /// <returns>Null if PD does not respond, or returns an error.</returns>

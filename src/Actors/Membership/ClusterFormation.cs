@@ -32,6 +32,10 @@ internal sealed class ClusterFormation
     private readonly Func<ulong> _newId;
     private IReadOnlyList<string> _voters;
     private readonly Dictionary<string, MembershipResponse> _answers = [];
+
+    /// <summary>For each voter, when the latest series of refused connections began, and when its last one was refused.</summary>
+    private readonly Dictionary<string, (TimeSpan First, TimeSpan Last)> _refusals = [];
+
     private ClusterView _view = ClusterView.None;
     private ulong _round;
     private TimeSpan _roundBegan;
@@ -192,6 +196,24 @@ internal sealed class ClusterFormation
             Restart(new RestartReason(RestartCause.Quarantined, $"node {by} has quarantined this actor system, and ignores its messages"));
     }
 
+    /// <summary>
+    /// Called when this system has reached the one at an address, and has refused the connection because it has quarantined that system.
+    /// Usually the other system learns of its quarantine, and restarts. If it has quarantined this one as well, neither learns anything,
+    /// and no message passes between them, not even those of the meta group. Then the side without a majority of the voters gives way.
+    /// </summary>
+    public void ConnectionRefused(string address, ClusterView view, TimeSpan now)
+    {
+        Observe(view);
+        if (!Voters.Contains(address) || (_view.IsMember && 2 * _view.Members.Count(m => Voters.Contains(m.Address)) > Voters.Count))
+            return;
+        var first = _refusals.TryGetValue(address, out var series) && now - series.Last <= _settings.QuarantineTimeout ? series.First : now;
+        _refusals[address] = (first, now);
+        if (now - first >= _settings.QuarantineTimeout)
+            Restart(new RestartReason(
+                RestartCause.Isolated,
+                $"this actor system has quarantined PD node {address}, which is still running, and lacks a majority of the PD nodes"));
+    }
+
     private ClusterStanding CurrentStanding() => _view.Phase switch
     {
         _ when _hasEnded => ClusterStanding.Outside,
@@ -236,7 +258,7 @@ internal sealed class ClusterFormation
     private void EndRound(TimeSpan now)
     {
         Current = Step.Idle;
-        var settled = _view.Phase == MemberPhase.Up && Incarnation != 0;
+        var settled = _view.Phase == MemberPhase.Up && Incarnation != 0 && _unconfirmedSince is null;
         _nextRound = now + (settled ? _settings.CheckInterval : _settings.RetryInterval);
     }
 
@@ -335,11 +357,24 @@ internal sealed class ClusterFormation
         if (Incarnation == 0)
             return "no PD node in this node's cluster knows which incarnation of the cluster it is";
         var fellows = _answers.Values.Where(a => IsUpIn(a, Incarnation)).ToList();
-        if (2 * fellows.Count(f => !f.KnowsAsker) > _voters.Count)
-            return "most PD nodes are in this node's cluster, but do not list this node as a member";
+        if (IsOutnumbered(fellows))
+            return "the cluster has split, and the PD nodes of the part that goes on do not list this node as a member";
         if (_view.Phase == MemberPhase.Joining && !fellows.Any(f => f.KnowsAsker))
             return "this node is still joining, but no PD node that is Up lists it as a member";
         return null;
+    }
+
+    /// <summary>
+    /// Returns whether more of an incarnation's voters are apart from this system than with it. If the numbers are equal, the part with the
+    /// lowest address goes on. Voters that don't answer count for neither part: they may be gone for good.
+    /// </summary>
+    private bool IsOutnumbered(List<MembershipResponse> fellows)
+    {
+        var apart = fellows.Where(f => !f.KnowsAsker).Select(f => f.From.Address).ToList();
+        var with = fellows.Where(f => f.KnowsAsker).Select(f => f.From.Address).Concat(IsVoter ? [_self.Address] : []).ToList();
+        return apart.Count == with.Count
+            ? apart.Contains(apart.Concat(with).Min(StringComparer.Ordinal)!)
+            : apart.Count > with.Count;
     }
 
     /// <summary>

@@ -134,6 +134,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 if (!_crashed.IsEmpty)
                     _crashed.Advance(_cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(), _isLeader);
                 break;
+            case AssociationErrorEvent error when IsQuarantineOfOther(error):
+                _formation.ConnectionRefused(HostAndPort(error.RemoteAddress), View(), now);
+                break;
             case AssociationEvent connection:
                 if (connection is DisassociatedEvent or AssociationErrorEvent)
                     Disconnected(connection.RemoteAddress);
@@ -389,6 +392,13 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         var ids = _group.Members.Where(m => addresses.Contains(m.Address)).Select(m => m.Id).ToHashSet();
         return region.IsMajority(p => ids.Contains(p.Id));
     }
+
+    /// <summary>
+    /// Returns whether a handshake has failed because this system has quarantined the one that answered. Akka reports that only by the text
+    /// of the error.
+    /// </summary>
+    private static bool IsQuarantineOfOther(AssociationErrorEvent error) =>
+        error.Cause.GetBaseException().Message.Contains("that has been quarantined", StringComparison.Ordinal);
 
     private static ClusterIncarnation? IncarnationOf(MetaRecord? record) =>
         record is null ? null : ClusterIncarnation.Parser.ParseFrom(record.Value);

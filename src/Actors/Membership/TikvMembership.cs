@@ -14,6 +14,8 @@ public sealed class TikvMembership : IExtension
 {
     private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<string> _refused = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Cluster _cluster;
+    private readonly MetaClient _group;
     private volatile string _obstacle = "";
 
     private TikvMembership(ExtendedActorSystem system)
@@ -24,8 +26,8 @@ public sealed class TikvMembership : IExtension
         if (meta.Members.Count == 0)
             throw new ArgumentException(
                 "tikv.meta.members is empty: a cluster needs a meta group, which records the newest cluster incarnation");
-        var cluster = Cluster.Get(system);
-        if (!cluster.Settings.SeedNodes.IsEmpty)
+        _cluster = Cluster.Get(system);
+        if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
                 "akka.cluster.seed-nodes must be empty if tikv.meta.members is set: the nodes find each other by tikv.meta.members, "
                     + "and a seed node could form a second cluster");
@@ -36,8 +38,8 @@ public sealed class TikvMembership : IExtension
                 _restartNeeded.TrySetResult(ClusterFormation.Downed);
         });
         QuarantineGuard.Install(system);
-        system.SystemActorOf(
-            MembershipActor.Props(cluster, settings, MetaClient.Get(system), meta.Members, this), NodePaths.MembershipName);
+        _group = MetaClient.Get(system);
+        system.SystemActorOf(MembershipActor.Props(_cluster, settings, _group, meta.Members, this), NodePaths.MembershipName);
     }
 
     /// <exception cref="ArgumentException">No meta group is configured, or <c>akka.cluster.seed-nodes</c> is not empty.</exception>
@@ -63,6 +65,17 @@ public sealed class TikvMembership : IExtension
     {
         get => _obstacle;
         internal set => _obstacle = value;
+    }
+
+    /// <summary>Names the PD nodes that this node's cluster lacks or can't reach.</summary>
+    public IReadOnlyList<string> Warnings
+    {
+        get
+        {
+            var present = ClusterAdministration.State(_cluster).Members.Where(m => !m.Unreachable).Select(m => m.Address);
+            return [.. _group.Members.Select(m => m.Address).Except(present).Select(
+                address => $"PD node {address} is not in the cluster, or cannot be reached: PD needs a majority of its nodes")];
+        }
     }
 
     internal void Restart(RestartReason reason) => _restartNeeded.TrySetResult(reason);

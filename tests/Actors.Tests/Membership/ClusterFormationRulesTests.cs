@@ -7,7 +7,8 @@ namespace TiKvActors.Actors.Tests.Membership;
 public sealed class ClusterFormationRulesTests
 {
     private static readonly FormationSettings Settings = new(
-        TimeSpan.FromSeconds(0.5), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(3), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(20));
+        TimeSpan.FromSeconds(0.5), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(3), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(20),
+        TimeSpan.FromSeconds(5));
 
     private static readonly SystemAddress Self = Id("a", 1);
 
@@ -235,6 +236,48 @@ public sealed class ClusterFormationRulesTests
             Assert.Equal(RestartCause.Quarantined, CauseOf(Take()));
         else
             Assert.Empty(Take());
+    }
+
+    /// <param name="fellow">The other member of this node's cluster.</param>
+    /// <param name="interval">The seconds between two refused connections.</param>
+    [Theory]
+    [InlineData("b", "store", 1, true)]
+    [InlineData("b", "c", 1, false)]
+    [InlineData("client", "store", 1, false)]
+    [InlineData("b", "store", 60, false)]
+    public void Node_without_a_majority_restarts_if_a_voter_that_it_has_quarantined_does_not(
+        string refused, string fellow, int interval, bool restarts)
+    {
+        BecomeMember(MemberPhase.Up, Self, Id(fellow, 5));
+        for (var i = 0; i <= 5; i++)
+        {
+            Assert.Empty(Take());
+            _formation.ConnectionRefused(refused, _view, TimeSpan.FromSeconds(i * interval));
+        }
+
+        if (restarts)
+            Assert.Equal(RestartCause.Isolated, CauseOf(Take()));
+        else
+            Assert.Empty(Take());
+    }
+
+    /// <summary>The third voter is gone, and each of the other two is a cluster of its own.</summary>
+    [Theory]
+    [InlineData("0", true)]
+    [InlineData("b", false)]
+    public void Only_the_part_with_the_lowest_address_goes_on_when_a_cluster_has_split_evenly(string other, bool restarts)
+    {
+        _formation.Voters = ["a", other, "c"];
+        BecomeMember(MemberPhase.Up, Self);
+        List<FormationAction> actions = [];
+        while (actions.Count == 0 && _now < TimeSpan.FromSeconds(60))
+        {
+            Ask(newest: 3, founder: Self);
+            Receive(other, ClusterStanding.Up, 3, knows: false);
+            actions = TickAfter(3);
+        }
+
+        Assert.Equal(restarts ? [RestartCause.Forgotten] : [], actions.Select(a => CauseOf([a])));
     }
 
     [Fact]

@@ -7,6 +7,59 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
 {
     private static readonly TimeSpan Long = TimeSpan.FromSeconds(120);
 
+    /// <summary>The time within which every node must be a member again after the network is back.</summary>
+    private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(30);
+
+    /// <summary>
+    /// A node downs the first one that it loses, because it still has a majority. With the lower address, it also downs the second.
+    /// </summary>
+    [Theory]
+    [InlineData(1, 2, 3)]
+    [InlineData(1, 3, 2)]
+    [InlineData(2, 1, 3)]
+    [InlineData(2, 3, 1)]
+    [InlineData(3, 1, 2)]
+    [InlineData(3, 2, 1)]
+    public void Node_that_loses_the_others_one_after_the_other_returns_when_the_network_does(int node, int first, int second)
+    {
+        for (var seed = 1; seed <= Tier.Count(5, full: 50); seed++)
+        {
+            var simulation = new FormationSimulation(seed, voters: 3, others: 0);
+            simulation.StartAll();
+            simulation.Run(Recovery);
+            foreach (var (other, seconds) in new[] { (first, 3), (second, 20) })
+            {
+                simulation.Cut(node, other);
+                simulation.Cut(other, node);
+                simulation.Run(TimeSpan.FromSeconds(seconds));
+            }
+
+            simulation.Heal();
+            simulation.Run(Recovery);
+            Assert.True(simulation.IsOneCluster(), $"seed {seed}: {simulation.Show()}");
+        }
+    }
+
+    [Fact]
+    public void Nodes_return_when_the_network_does_whatever_the_order_of_cuts()
+    {
+        var isolated = 0;
+        for (var seed = 1; seed <= Tier.Count(100, full: 2000); seed++)
+        {
+            var simulation = new FormationSimulation(seed, voters: seed % 3 == 0 ? 5 : 3, others: seed % 4);
+            simulation.StartAll();
+            simulation.Run(Recovery);
+            simulation.CutAtRandom();
+            simulation.Run(TimeSpan.FromSeconds(seed % 25));
+            simulation.Heal();
+            simulation.Run(Recovery);
+            Assert.True(simulation.IsOneCluster(), $"seed {seed}: {simulation.Show()}");
+            isolated += simulation.Causes.GetValueOrDefault(RestartCause.Isolated);
+        }
+
+        Assert.True(isolated > 10, $"only {isolated} nodes had to end a mutual quarantine");
+    }
+
     /// <summary>
     /// The simulation itself throws if a node is in another cluster than that of its incarnation, or forms a cluster without a
     /// committed record.
@@ -43,7 +96,7 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
             return;
         // The situations that the simulation is meant for must have occurred.
         Assert.True(incarnations > 1500, $"{incarnations} incarnations");
-        foreach (var cause in new[] { RestartCause.Downed, RestartCause.OutdatedIncarnation, RestartCause.Forgotten })
+        foreach (var cause in Enum.GetValues<RestartCause>())
             Assert.True(causes.GetValueOrDefault(cause) > 10, $"{cause}: {causes.GetValueOrDefault(cause)} of {restarts} restarts");
     }
 

@@ -1,3 +1,4 @@
+using Akka.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
 
@@ -6,14 +7,21 @@ namespace TiKvActors.Actors.Tests.Membership;
 /// <summary>
 /// Runs nodes with a <see cref="ClusterFormation"/> each, in virtual time and from one random number generator. Around them is a model of
 /// what they rely on: a network that loses, delays and repeats messages; the meta group as a register that needs a majority, with leaders
-/// that may be outdated and writes whose outcome stays unknown; and Akka's membership with its joins, welcomes, gossip and removals.
+/// that may be outdated and writes whose outcome stays unknown; and Akka's membership with its joins, welcomes, gossip and removals,
+/// a split-brain resolver on each member, and quarantines.
 /// </summary>
 internal sealed class FormationSimulation
 {
     private static readonly TimeSpan Longest = TimeSpan.FromSeconds(10);
 
-    private static readonly FormationSettings Settings = new(
-        TimeSpan.FromSeconds(0.5), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(3), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(20));
+    private static readonly FormationSettings Settings =
+        TikvSettings.ReadCluster(Config.Empty) with { RetryInterval = TimeSpan.FromSeconds(0.5) };
+
+    /// <summary>How long a member is silent before the failure detector suspects it.</summary>
+    private static readonly TimeSpan Suspicion = TimeSpan.FromSeconds(4.5);
+
+    /// <summary>How long the suspects must stay the same before the split-brain resolver acts.</summary>
+    private static readonly TimeSpan Stable = TimeSpan.FromSeconds(2);
 
     /// <summary>An Akka cluster. It is created when an actor system joins itself.</summary>
     private sealed class Cluster
@@ -31,8 +39,8 @@ internal sealed class FormationSimulation
 
         public bool IsPaused { get; set; }
 
-        /// <summary>The side of the network partition on which the node is. Only nodes on the same side reach each other.</summary>
-        public int Side { get; set; }
+        /// <summary>The addresses that this node's messages don't reach.</summary>
+        public HashSet<string> Cuts { get; } = [];
 
         public bool Leads { get; set; }
 
@@ -45,6 +53,13 @@ internal sealed class FormationSimulation
         public Cluster? Cluster { get; set; }
 
         public HashSet<SystemAddress> Members { get; } = [];
+
+        /// <summary>The members that a split-brain resolver has downed, as far as this system knows.</summary>
+        public HashSet<SystemAddress> Quarantined { get; } = [];
+
+        public Dictionary<SystemAddress, TimeSpan> HeardAt { get; } = [];
+
+        public (int Count, TimeSpan Since) Suspects { get; set; }
 
         public string? Joining { get; set; }
 
@@ -80,6 +95,7 @@ internal sealed class FormationSimulation
         Every(0.1, Elect);
         Every(0.1, Tick);
         Every(0.3, Gossip);
+        Every(0.5, Resolve);
     }
 
     /// <summary>The number of committed incarnations.</summary>
@@ -123,15 +139,33 @@ internal sealed class FormationSimulation
         Fault(end);
         Run(time);
         (_loss, _delay) = (0, 0.02);
+        Heal();
         foreach (var node in _nodes)
-        {
-            node.Side = 0;
             Resume(node);
-        }
 
         // Nodes that are leaving take up to 5 seconds to stop.
         Run(TimeSpan.FromSeconds(10));
     }
+
+    /// <summary>Cuts the network from one node to another, in that direction only. Nodes are numbered from 1.</summary>
+    public void Cut(int from, int to) => _nodes[from - 1].Cuts.Add(_nodes[to - 1].Address);
+
+    /// <summary>Cuts random links, in one direction or both, with random pauses between the cuts.</summary>
+    public void CutAtRandom()
+    {
+        for (var cuts = 1 + _random.Next(2 * _nodes.Count); cuts > 0; cuts--)
+        {
+            var (from, to) = (1 + _random.Next(_nodes.Count), 1 + _random.Next(_nodes.Count));
+            if (from == to)
+                continue;
+            Cut(from, to);
+            if (_random.Next(2) == 0)
+                Cut(to, from);
+            Run(TimeSpan.FromSeconds(_random.NextDouble() * 6));
+        }
+    }
+
+    public void Heal() => _nodes.ForEach(n => n.Cuts.Clear());
 
     /// <summary>Stops a random minority of the voters, or none, and starts all other nodes.</summary>
     public void Settle()
@@ -212,6 +246,8 @@ internal sealed class FormationSimulation
         node.Core = new ClusterFormation(Settings, node.Id, [.. Voters.Select(v => v.Address)], () => (ulong)_random.NextInt64());
         (node.Phase, node.Cluster, node.Joining, node.AskedForRestart) = (MemberPhase.Outside, null, null, false);
         node.Members.Clear();
+        node.Quarantined.Clear();
+        node.HeardAt.Clear();
     }
 
     private static void Stop(Node node)
@@ -255,7 +291,7 @@ internal sealed class FormationSimulation
             return;
         After(_random.NextDouble() * 4, () => Fault(end));
         var node = _nodes[_random.Next(_nodes.Count)];
-        switch (_random.Next(12))
+        switch (_random.Next(14))
         {
             case 0 or 1:
                 Stop(node);
@@ -274,9 +310,15 @@ internal sealed class FormationSimulation
                 After(_random.NextDouble() * 30, () => Resume(node));
                 break;
             case 8:
+                var side = _nodes.Where(_ => _random.Next(2) == 0).ToHashSet();
                 foreach (var any in _nodes)
-                    any.Side = _random.Next(2);
-                After(_random.NextDouble() * 20, () => _nodes.ForEach(n => n.Side = 0));
+                    any.Cuts.UnionWith(_nodes.Where(n => side.Contains(n) != side.Contains(any)).Select(n => n.Address));
+                After(_random.NextDouble() * 20, Heal);
+                break;
+            case 11 or 12:
+                var other = Shuffled(_nodes.Where(n => n != node))[0].Address;
+                node.Cuts.Add(other);
+                After(_random.NextDouble() * 30, () => node.Cuts.Remove(other));
                 break;
             case 9 or 10:
                 Remove(node);
@@ -317,8 +359,9 @@ internal sealed class FormationSimulation
 
     // ---- the meta group
 
-    private bool HasQuorum(Node from) =>
-        2 * Voters.Count(v => v.IsRunning && !v.IsPaused && v.Side == from.Side) > Voters.Count;
+    private bool HasQuorum(Node from) => 2 * Voters.Count(v => Converses(from, v)) > Voters.Count;
+
+    private bool ReachesLeader(Node from) => _nodes.Any(n => n.Leads && Converses(from, n) && HasQuorum(n));
 
     private void Elect()
     {
@@ -333,15 +376,27 @@ internal sealed class FormationSimulation
         able[_random.Next(able.Count)].Leads = true;
     }
 
-    private void Read(Node node, ulong round)
+    /// <summary>Reads the record. While no leader answers, asks the voters again and again until the deadline.</summary>
+    private void Read(Node node, ulong round, TimeSpan deadline)
     {
         var id = node.Id;
         After(Delay(), () =>
         {
-            var known = HasQuorum(node) && _random.NextDouble() >= _loss;
+            var known = ReachesLeader(node) && _random.NextDouble() >= _loss;
+            if (!known && _now < deadline)
+            {
+                After(1, () => In(node, id, () =>
+                {
+                    foreach (var voter in Voters.Where(v => v != node))
+                        Send(node, voter.Address, _ => { });
+                    Read(node, round, deadline);
+                }));
+                return;
+            }
+
             var record = _records.Count == 0 ? null : new MetaRecord { Revision = (ulong)_records.Count };
             var incarnation = _records.Count == 0 ? null : new ClusterIncarnation { Founder = _records[^1].Founder };
-            After(known ? Delay() : Longest.TotalSeconds, () => In(node, id, () =>
+            After(Delay(), () => In(node, id, () =>
             {
                 if (known)
                     node.Core.RecordRead(round, record, incarnation, node.View, _now);
@@ -356,10 +411,9 @@ internal sealed class FormationSimulation
         if (!node.Votes)
             throw new InvalidOperationException($"{node.Id} has no vote and founds");
         var id = node.Id;
-        var from = new Node(node.Address, true) { Side = node.Side };
         After(Delay(), () =>
         {
-            if (HasQuorum(from) && (ulong)_records.Count == commit.ExpectedRevision)
+            if (HasQuorum(node) && (ulong)_records.Count == commit.ExpectedRevision)
                 _records.Add((_now, commit.Incarnation.Founder));
             // The answer may be lost.
             After(_random.NextDouble() < _loss ? Longest.TotalSeconds : Delay(), () => In(node, id, () => node.Core.CommitEnded(_now)));
@@ -369,7 +423,7 @@ internal sealed class FormationSimulation
         {
             After(Longest.TotalSeconds * _random.NextDouble() * 2, () =>
             {
-                if (HasQuorum(from) && (ulong)_records.Count == commit.ExpectedRevision)
+                if (HasQuorum(node) && (ulong)_records.Count == commit.ExpectedRevision)
                     _records.Add((_now, commit.Incarnation.Founder));
             });
         }
@@ -414,14 +468,14 @@ internal sealed class FormationSimulation
     }
 
     private bool HearsOfRemoval(Node node) => _nodes.Any(
-        n => n != node && n.IsRunning && !n.IsPaused && n.Side == node.Side && n.Cluster == node.Cluster && n.IsMember);
+        n => n != node && Converses(node, n) && n.Cluster == node.Cluster && n.IsMember);
 
     private void Perform(Node node, FormationAction action)
     {
         switch (action)
         {
             case FormationAction.ReadRecord read:
-                Read(node, read.Round);
+                Read(node, read.Round, _now + Longest);
                 break;
             case FormationAction.CommitRecord commit:
                 Commit(node, commit);
@@ -495,28 +549,90 @@ internal sealed class FormationSimulation
             node.Members.RemoveWhere(m => m != node.Id && node.Cluster!.Removed.Contains(m));
             var to = node.Members.ElementAt(_random.Next(node.Members.Count));
             var (from, isUp, cluster, members) = (node.Id, node.Phase == MemberPhase.Up, node.Cluster!, node.Members.ToList());
+            var downed = node.Quarantined.ToList();
             Send(node, to.Address, receiver =>
             {
                 if (receiver.Cluster != cluster || !receiver.IsMember || !members.Contains(receiver.Id) || !receiver.Members.Contains(from))
                     return;
-                receiver.Members.UnionWith(members.Where(m => !cluster.Removed.Contains(m)));
-                if (isUp && receiver.Phase == MemberPhase.Joining && AllKnow(receiver.Id, cluster))
+                receiver.Members.UnionWith(members.Where(m => !cluster.Removed.Contains(m) && !receiver.Quarantined.Contains(m)));
+                Down(receiver, downed);
+                if (isUp && receiver.Phase == MemberPhase.Joining && AllKnow(receiver))
                     receiver.Phase = MemberPhase.Up;
             });
         }
     }
 
     /// <summary>
-    /// Returns whether all running members of the cluster list this system. Akka's leader makes a member Up when all reachable members have
-    /// the same state.
+    /// Returns whether all running members that a system lists also list that system. Akka's leader makes a member Up when all reachable
+    /// members have the same state.
     /// </summary>
-    private bool AllKnow(SystemAddress id, Cluster cluster) =>
-        _nodes.Where(n => n.IsRunning && n.Cluster == cluster && n.IsMember).All(n => n.Members.Contains(id));
+    private bool AllKnow(Node node) =>
+        _nodes.Where(n => n.IsRunning && n.IsMember && node.Members.Contains(n.Id)).All(n => n.Members.Contains(node.Id));
+
+    /// <summary>
+    /// Runs each member's failure detector and split-brain resolver (keep-majority), on what that member alone has observed. So two members
+    /// can down each other, and a member can down the others one after the other.
+    /// </summary>
+    private void Resolve()
+    {
+        foreach (var node in _nodes.Where(n => n.IsRunning && n.IsMember))
+        {
+            foreach (var member in node.Members)
+            {
+                // A paused node suspects nobody.
+                if (node.IsPaused || !node.HeardAt.ContainsKey(member) || _nodes.Any(n => n.Id.Equals(member) && Converses(node, n)))
+                    node.HeardAt[member] = _now;
+            }
+
+            var suspects = node.Members.Where(m => _now - node.HeardAt[m] >= Suspicion).ToList();
+            if (suspects.Count != node.Suspects.Count)
+                node.Suspects = (suspects.Count, _now);
+            if (suspects.Count == 0 || _now - node.Suspects.Since < Stable)
+                continue;
+            var voters = node.Members.Where(m => Voters.Any(v => v.Address == m.Address)).OrderBy(m => m.Address).ToList();
+            var lead = voters.Count - (2 * voters.Count(suspects.Contains));
+            Down(node, lead > 0 || (lead == 0 && voters.Count > 0 && !suspects.Contains(voters[0])) ? suspects : [node.Id]);
+        }
+    }
+
+    private static void Down(Node node, List<SystemAddress> downed)
+    {
+        if (downed.Contains(node.Id))
+        {
+            node.Phase = MemberPhase.Downed;
+            return;
+        }
+
+        node.Quarantined.UnionWith(downed.Where(node.Members.Contains));
+        node.Members.ExceptWith(downed);
+    }
 
     // ---- time and network
 
+    /// <summary>Returns whether a connection can be opened. That needs both directions.</summary>
+    private static bool Connects(Node from, Node to) => !from.Cuts.Contains(to.Address) && !to.Cuts.Contains(from.Address);
+
+    /// <summary>Returns whether a node gets answers from another one, or from itself.</summary>
+    private static bool Converses(Node from, Node to) =>
+        to.IsRunning && !to.IsPaused && Connects(from, to) && !from.Quarantined.Contains(to.Id) && !to.Quarantined.Contains(from.Id);
+
+    /// <summary>
+    /// Tells a sender that its handshake has failed because of a quarantine. A sender that has quarantined the receiver ends the handshake
+    /// first, so it never learns that it is quarantined itself.
+    /// </summary>
+    private void FailHandshake(Node from, SystemAddress id, Node to)
+    {
+        if (!to.IsRunning || to.IsPaused || !Connects(from, to))
+            return;
+        if (from.Quarantined.Contains(to.Id))
+            In(from, id, () => from.Core.ConnectionRefused(to.Address, from.View, _now));
+        else
+            In(from, id, () => from.Core.Quarantined(to.Address, from.View));
+    }
+
     private void Send(Node from, string address, Action<Node> deliver)
     {
+        var id = from.Id;
         for (var copies = _random.NextDouble() < _loss ? 2 : 1; copies > 0; copies--)
         {
             if (_random.NextDouble() < _loss)
@@ -524,7 +640,9 @@ internal sealed class FormationSimulation
             After(Delay(), () =>
             {
                 var to = _nodes.First(n => n.Address == address);
-                if (to.Side == from.Side)
+                if (from.Quarantined.Contains(to.Id) || to.Quarantined.Contains(id))
+                    FailHandshake(from, id, to);
+                else if (!from.Cuts.Contains(address))
                     In(to, to.Id, () => deliver(to));
             });
         }

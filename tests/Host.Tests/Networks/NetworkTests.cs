@@ -17,7 +17,7 @@ namespace TiKvActors.Host.Tests.Networks;
 public class NetworkTests(ITestOutputHelper print)
 {
     /// <summary>The time within which everything must work again after a fault has ended.</summary>
-    private static readonly TimeSpan _recovery = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _recovery = TimeSpan.FromSeconds(30);
 
     [NetworkFact]
     public async Task PD_that_is_cut_off_stops_serving_and_the_majority_continues()
@@ -100,6 +100,21 @@ public class NetworkTests(ITestOutputHelper print)
 
         static int Next(int host) => 1 + (host % 3);
     }
+
+    /// <summary>
+    /// Node 2 downs node 1 while it still has a majority, and then node 3, because it has the lower address of the two. The others down
+    /// node 2. Each side has then quarantined the other.
+    /// </summary>
+    [NetworkFact]
+    public Task Node_that_loses_the_others_one_after_the_other_returns_when_the_network_does() =>
+        CutInTurnAsync([(2, 1), (1, 2)], [(2, 3), (3, 2)]);
+
+    [NetworkFact]
+    public Task Node_that_stops_hearing_the_others_one_after_the_other_returns_when_the_network_does() =>
+        CutInTurnAsync([(3, 1)], [(2, 1)]);
+
+    [NetworkFact]
+    public Task Nodes_that_all_lose_each_other_by_one_way_cuts_form_one_cluster_again() => CutInTurnAsync([(1, 2)], [(2, 3)], [(3, 1)]);
 
     [NetworkFact]
     public async Task Nodes_that_first_start_during_a_partition_form_one_cluster()
@@ -259,5 +274,33 @@ public class NetworkTests(ITestOutputHelper print)
             async () => (await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.ShowAsync))).All(
                 view => view.Up.Count == 4 && Enumerable.Range(0, 3).All(n => view.Up.Contains(cluster.AddressOf(n)))),
             "three nodes and a client are members");
+    }
+
+    /// <summary>Cuts directions between the hosts of three nodes, in steps that are 3 s apart. The network is back 20 s later.</summary>
+    private async Task CutInTurnAsync(params (int From, int To)[][] steps)
+    {
+        await using var network = new TapNetwork(3);
+        await using var cluster = new ServerCluster(3, print, network);
+        await cluster.StartAsync(0, 1, 2);
+        await cluster.AreMembersAsync(0, 1, 2);
+        await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
+        foreach (var step in steps)
+        {
+            foreach (var (from, to) in step)
+                network.Set(from, to, Way.Cut);
+            await Task.Delay(TimeSpan.FromSeconds(step == steps[^1] ? 20 : 3));
+        }
+
+        network.Heal();
+        var watch = Stopwatch.StartNew();
+        await cluster.AreMembersAsync(0, 1, 2);
+        await load.ProgressAsync();
+        print.WriteLine($"all is well {watch.Elapsed.TotalSeconds:0.0} s after the network is back");
+        Assert.InRange(watch.Elapsed, TimeSpan.Zero, _recovery);
+
+        // The cluster survives the next failure.
+        await cluster[2].KillAsync();
+        await load.ProgressAsync();
+        await load.EndAsync();
     }
 }
