@@ -450,6 +450,15 @@ public sealed partial class RaftNode
     /// </summary>
     public void Compact(ulong index) => _log.Compact(index);
 
+    /// <summary>
+    /// Returns whether this peer leads, sends a snapshot to the voter, and can commit nothing without voters that need a snapshot.
+    /// </summary>
+    public bool IsSnapshotUrgent(ulong to) =>
+        _progress.TryGetValue(to, out var peer) && peer.State == ReplicationState.Snapshot && _group.IsVoter(to) && !CanCommit();
+
+    private bool CanCommit() =>
+        _group.Count(id => id == Id || _progress[id] is { State: not ReplicationState.Snapshot, SilentChecks: < 2 }) == VoteOutcome.Won;
+
     private void RequestSnapshot(Progress peer)
     {
         peer.BecomeSnapshot();
@@ -491,7 +500,8 @@ public sealed partial class RaftNode
     private static bool IsFromEmptyVoter(Message message) =>
         message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && message.Context.Equals(_noData);
 
-    private static bool IsPeerSnapshot(Message message) =>
+    /// <summary>Returns whether the message is a snapshot from a peer that does not lead. Such a snapshot is valid in any term.</summary>
+    public static bool IsPeerSnapshot(Message message) =>
         message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_peerSnapshot);
 
     private void ReplyNoData(Message request) => Send(new Message

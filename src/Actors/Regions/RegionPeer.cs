@@ -336,6 +336,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     void IPeerHost.PullSnapshot(RaftMessage announcement) => _services.Store.Tell(new StoreMessage.PullSnapshot(announcement));
 
+    void IPeerHost.ExpeditePull() => _services.Store.Tell(StoreMessage.ExpeditePull.Instance, Self);
+
+    void IPeerHost.CancelPull() => _services.Store.Tell(StoreMessage.CancelPull.Instance, Self);
+
     void IPeerHost.RegionsCreated(IReadOnlyList<Region> regions, bool campaign) =>
         _services.Store.Tell(new StoreMessage.RegionsCreated(regions, campaign));
 

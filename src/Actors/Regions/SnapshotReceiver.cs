@@ -61,6 +61,9 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
             case ReceiveTimeout or PauseEnded:
                 Ask();
                 break;
+            case StoreMessage.ExpeditePull:
+                _pull!.IsUrgent = true;
+                break;
             default:
                 Unhandled(message);
                 break;
@@ -78,7 +81,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
         if (!isNew)
             return;
         _services.Counters.AddReceivedSnapshotChunk();
-        var pause = _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
+        var pause = _pull.IsUrgent ? TimeSpan.Zero : _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
         if (!_pull.IsComplete)
         {
             AskAfter(pause);

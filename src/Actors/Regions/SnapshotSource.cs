@@ -54,7 +54,7 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
                 _offers.Make(make.RegionId, make.ToPeer, make.MinIndex, Sender, _clock.Now);
                 break;
             case SnapshotChunkRequest request:
-                Send(_offers.Serve(request, _clock.Now));
+                Send(_offers.Serve(request, _clock.Now), request.IsUrgent);
                 break;
             case PausedChunk paused:
                 paused.Receiver.Tell(paused.Chunk);
@@ -68,9 +68,9 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         }
     }
 
-    private void Send(SnapshotChunkResponse chunk)
+    private void Send(SnapshotChunkResponse chunk, bool isUrgent)
     {
-        var pause = _rate.Add(chunk.CalculateSize(), _clock.Now);
+        var pause = isUrgent ? TimeSpan.Zero : _rate.Add(chunk.CalculateSize(), _clock.Now);
         if (pause == TimeSpan.Zero)
             Sender.Tell(chunk);
         else

@@ -1,3 +1,4 @@
+using Akka.Actor;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Peers;
@@ -37,6 +38,18 @@ internal static class StoreMessage
 
     /// <summary>Sent by a peer that needs the rows of an announced snapshot.</summary>
     public sealed record PullSnapshot(RaftMessage Announcement);
+
+    /// <summary>Sent by a peer whose region has no majority without the snapshot that it pulls.</summary>
+    public sealed class ExpeditePull : INotInfluenceReceiveTimeout
+    {
+        public static readonly ExpeditePull Instance = new();
+    }
+
+    /// <summary>Sent by a peer that no longer needs the snapshot that it pulls.</summary>
+    public sealed class CancelPull
+    {
+        public static readonly CancelPull Instance = new();
+    }
 
     /// <summary>Sent by a peer that is no longer the leader and has no waiting requests.</summary>
     public sealed record PeerHandedOver(ulong RegionId);

@@ -203,6 +203,12 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             case StoreMessage.PullSnapshot pull:
                 PullSnapshotFor(Sender, pull.Announcement);
                 return true;
+            case StoreMessage.ExpeditePull:
+                _pulls.Expedite(Sender, _services.Clock.Now)?.Tell(message);
+                return true;
+            case StoreMessage.CancelPull:
+                _pulls.Cancel(Sender);
+                return true;
             case StoreMessage.PeerDestroyed destroyed:
                 _peers.Destroyed(destroyed.RegionId, destroyed.PeerId, destroyed.Region);
                 OnHandedOver(destroyed.RegionId);

@@ -149,6 +149,12 @@ internal interface IPeerHost
     /// </summary>
     void PullSnapshot(RaftMessage announcement);
 
+    /// <summary>Lets this peer's pull, if it has one, ignore the rate limit and overtake other pulls.</summary>
+    void ExpeditePull();
+
+    /// <summary>Makes this peer's pull fail, unless it has ended already.</summary>
+    void CancelPull();
+
     void RegionsCreated(IReadOnlyList<Region> regions, bool campaign);
 
     void PeerDestroyed(Region tombstone);

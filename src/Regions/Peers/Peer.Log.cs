@@ -31,6 +31,9 @@ internal sealed partial class Peer
     private bool _snapshotStepped;
     private bool _isSnapshotUnused;
 
+    /// <summary>The announcement of a newer leader, which waits until the pull from an earlier one has ended.</summary>
+    private RaftMessage? _nextPull;
+
     // ---- compaction
 
     /// <summary>
@@ -187,11 +190,26 @@ internal sealed partial class Peer
         // announcement.
         if (metadata.Index <= _raft.CommittedIndex)
             _raft.Step(message.Message, now);
-        else if (_pulling is null && State == PeerState.Normal)
+        else if (_pulling is null)
+            BeginPull(message);
+        else if (message.Message.Term > _pulling.Message.Term && !RaftNode.IsPeerSnapshot(_pulling.Message))
         {
-            _pulling = message;
-            Out.PullSnapshot = message;
+            // Raft would ignore the earlier leader's snapshot. If that leader has stopped, the pull would only end by a timeout.
+            _nextPull = message;
+            Out.CancelPull = true;
         }
+    }
+
+    /// <param name="announcement">Null if no snapshot is to be pulled.</param>
+    private void BeginPull(RaftMessage? announcement)
+    {
+        _nextPull = null;
+        _pulling = State == PeerState.Normal && announcement?.Message.Snapshot.Metadata.Index > _raft.CommittedIndex ? announcement : null;
+        if (_pulling is null)
+            return;
+        Out.PullSnapshot = _pulling;
+        Out.CancelPull = false;
+        Out.ExpeditePull = _pulling.SnapshotIsUrgent;
     }
 
     /// <summary>Notes that all rows of the announced snapshot are staged, and passes it to Raft.</summary>
@@ -221,7 +239,7 @@ internal sealed partial class Peer
     public void UnusedSnapshotDeleted()
     {
         _isSnapshotUnused = false;
-        _pulling = null;
+        BeginPull(_nextPull);
     }
 
     /// <returns>False if nothing has failed, because the snapshot was staged before or is not the one that was being pulled.</returns>
@@ -229,7 +247,7 @@ internal sealed partial class Peer
     {
         if (!ReferenceEquals(message, _pulling) || _snapshotStepped || _isSnapshotUnused || State == PeerState.Applying)
             return false;
-        _pulling = null;
+        BeginPull(_nextPull);
         return true;
     }
 
@@ -273,7 +291,7 @@ internal sealed partial class Peer
         AppliedIndex = ready.Snapshot.Metadata.Index;
         _segments.Clear();
         _applyingTerms.Clear();
-        _pulling = null;
+        _pulling = _nextPull = null;
         ForgetTruncations();
         FinishPersist(ready, sequenceNr, now);
     }

@@ -1,6 +1,7 @@
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -60,6 +61,8 @@ internal sealed partial class Peer
             OnSnapshotAnnounced(message, now);
         else if (!Reads.TryStep(message.Message, now))
             _raft.Step(message.Message, now);
+        if (message.SnapshotIsUrgent && _pulling is not null)
+            Out.ExpeditePull = true;
     }
 
     /// <summary>Notes that messages to a store get lost because it cannot be reached.</summary>
@@ -130,6 +133,9 @@ internal sealed partial class Peer
         var envelope = new RaftMessage { RegionId = Region.Id, FromPeer = Self, ToPeer = to, Message = message };
         if (Region.RegionEpoch is not null)
             envelope.RegionEpoch = Region.RegionEpoch;
+        // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot has become urgent.
+        if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)
+            envelope.SnapshotIsUrgent = RaftNode.IsPeerSnapshot(message) || _raft.IsSnapshotUrgent(message.To);
         if (IsInitialized && MayCreatePeer(message))
         {
             // A store without this peer sees from the range whether to create the peer or to wait for its own split, which creates it.

@@ -59,6 +59,12 @@ internal sealed class PeerOutput
     /// </summary>
     public RaftMessage? PullSnapshot { get; set; }
 
+    /// <summary>True if the region has no majority without the snapshot that is being pulled.</summary>
+    public bool ExpeditePull { get; set; }
+
+    /// <summary>True if the snapshot that is being pulled is no longer of use.</summary>
+    public bool CancelPull { get; set; }
+
     /// <summary>
     /// A staged snapshot that will not be installed. Its rows have to be deleted; then <see cref="Peer.UnusedSnapshotDeleted"/>, and its
     /// range is free again.

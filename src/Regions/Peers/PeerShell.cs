@@ -362,6 +362,10 @@ internal sealed partial class PeerShell
 
         if (output.PullSnapshot is { } announcement)
             PullSnapshot(announcement);
+        if (output.CancelPull)
+            _host.CancelPull();
+        else if (output.ExpeditePull)
+            _host.ExpeditePull();
         if (output.SyncData is { } sync)
             SyncData(sync);
         if (output.Truncate is { } truncate)

@@ -40,6 +40,9 @@ internal sealed class SnapshotPull : IDisposable
 
     public bool IsComplete => _staged.IsComplete;
 
+    /// <summary>Whether the region has no majority without this snapshot. Neither store limits its rate then.</summary>
+    public bool IsUrgent { get; set; }
+
     /// <summary>Deletes the staged chunks if the pull is incomplete.</summary>
     public void Dispose()
     {
@@ -51,8 +54,13 @@ internal sealed class SnapshotPull : IDisposable
     public bool IsFor(SnapshotChunkResponse response) => response.Key.Equals(_key);
 
     /// <summary>Returns the request for the next chunk.</summary>
-    public SnapshotChunkRequest NextRequest() =>
-        new() { Header = StoreProtocol.Header(_clusterId, _storeId, FromStoreId), Key = _key, Chunk = _staged.NextChunk };
+    public SnapshotChunkRequest NextRequest() => new()
+    {
+        Header = StoreProtocol.Header(_clusterId, _storeId, FromStoreId),
+        Key = _key,
+        Chunk = _staged.NextChunk,
+        IsUrgent = IsUrgent,
+    };
 
     /// <summary>Counts a timeout while waiting for a chunk.</summary>
     /// <returns>Why the pull has failed; null if the request has to be repeated.</returns>

@@ -7,7 +7,8 @@ namespace TiKvActors.Regions.Snapshots;
 /// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the region's staging folders
 /// and a new receiver first deletes them. A receiver whose peer has stopped is stopped as well. Until then, pulls by the peer's next
 /// incarnation fail, and the leader offers the snapshot again. Pulls beyond the limit wait in a queue, because a leader offers a refused
-/// snapshot again only after the chunk timeout. Single-threaded, deterministic.
+/// snapshot again only after the chunk timeout. Urgent pulls don't wait for the others: they have a limit of the same size to themselves.
+/// Single-threaded, deterministic.
 /// </summary>
 /// <param name="patience">How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.</param>
 /// <param name="start">Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.</param>
@@ -21,6 +22,9 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
     private readonly Dictionary<ulong, (TPeer Peer, RaftMessage Announcement, TReceiver Receiver)> _byRegion = [];
     private readonly List<(TPeer Peer, RaftMessage Announcement, TimeSpan Since)> _waiting = [];
 
+    /// <summary>The peers whose pull, running or waiting, is urgent.</summary>
+    private readonly HashSet<TPeer> _urgent = [];
+
     public IEnumerable<TReceiver> Receivers => _byRegion.Values.Select(p => p.Receiver);
 
     /// <summary>Pulls an announced snapshot for a peer, as soon as the limit allows it.</summary>
@@ -29,14 +33,32 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
         if (_byRegion.ContainsKey(announcement.RegionId))
             fail(peer,
                 new PeerMessage.SnapshotPullFailed(announcement, "an earlier transfer of a snapshot of the region has not ended yet"));
-        else if (_byRegion.Count >= max)
+        else if (!HasRoomFor(peer))
             _waiting.Add((peer, announcement, now));
         else
             _byRegion.Add(announcement.RegionId, (peer, announcement, start(peer, announcement)));
     }
 
+    /// <summary>Marks a peer's pull as urgent, and starts it if it waits only for pulls that are not.</summary>
+    /// <returns>The pull's receiver, which has to ignore the rate limit from now on; null if the pull isn't running.</returns>
+    public TReceiver? Expedite(TPeer peer, TimeSpan now)
+    {
+        if ((ReceiverOf(peer) is not null || _waiting.Exists(pull => pull.Peer.Equals(peer))) && _urgent.Add(peer))
+            StartWaiting(now);
+        return ReceiverOf(peer);
+    }
+
+    /// <summary>Ends a peer's pull. The peer is told that it has failed as soon as it can begin another one.</summary>
+    public void Cancel(TPeer peer)
+    {
+        foreach (var pull in _waiting.Where(pull => pull.Peer.Equals(peer)))
+            fail(peer, new PeerMessage.SnapshotPullFailed(pull.Announcement, "it is no longer needed"));
+        PeerStopped(peer);
+    }
+
     public void PeerStopped(TPeer peer)
     {
+        _urgent.Remove(peer);
         _waiting.RemoveAll(pull => pull.Peer.Equals(peer));
         foreach (var pull in _byRegion.Values)
         {
@@ -53,6 +75,7 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             if (!pull.Receiver.Equals(receiver))
                 continue;
             _byRegion.Remove(regionId);
+            _urgent.Remove(pull.Peer);
             // The receiver may have stopped without reporting a failure, and the peer would wait forever. In all other cases the peer
             // ignores this message.
             fail(pull.Peer, new PeerMessage.SnapshotPullFailed(pull.Announcement, "the receiver has stopped"));
@@ -65,14 +88,25 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
 
     private void StartWaiting(TimeSpan now)
     {
-        while (_byRegion.Count < max && _waiting is [var (peer, announcement, since), ..])
+        foreach (var pull in _waiting.OrderByDescending(pull => _urgent.Contains(pull.Peer)).ToList())
         {
-            _waiting.RemoveAt(0);
-            if (now - since < patience)
-                Pull(peer, announcement, now);
-            else
-                fail(peer, new PeerMessage.SnapshotPullFailed(
-                    announcement, "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"));
+            if (!HasRoomFor(pull.Peer))
+                continue;
+            _waiting.Remove(pull);
+            if (now - pull.Since < patience)
+            {
+                Pull(pull.Peer, pull.Announcement, now);
+                continue;
+            }
+
+            _urgent.Remove(pull.Peer);
+            fail(pull.Peer, new PeerMessage.SnapshotPullFailed(
+                pull.Announcement, "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"));
         }
     }
+
+    private bool HasRoomFor(TPeer peer) =>
+        (_urgent.Contains(peer) ? _byRegion.Values.Count(pull => _urgent.Contains(pull.Peer)) : _byRegion.Count) < max;
+
+    private TReceiver? ReceiverOf(TPeer peer) => _byRegion.Values.FirstOrDefault(pull => pull.Peer.Equals(peer)).Receiver;
 }

@@ -92,6 +92,31 @@ public sealed class SnapshotInFlightTests
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
+    /// <summary>At the configured rate the snapshot would take minutes. A pull from a stopped store would never time out.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Region_that_has_no_majority_without_a_snapshot_gets_it_at_full_speed(bool stopsSender)
+    {
+        await using var cluster = await StartAsync("""
+            tikv.snapshot { max-rate = 1 KiB, chunk-timeout = 1h }
+            tikv.storage.snapshot-chunk-size = 1 KiB
+            """);
+        await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
+        await load.ProgressAsync(300);
+        var away = await cluster.LoseFollowerAsync(load);
+        var other = cluster.Running.Single(n => n.Number != 1);
+        await cluster.MoveLeadershipAsync("a", stopsSender ? other : cluster.Node(1));
+        away.Start();
+        await Eventually.TrueAsync(() => away.Tikv.Counters.ReceivedSnapshotChunks > 0, "the snapshot is on its way");
+
+        await other.StopAsync();
+        await load.ProgressAsync(50);
+        await load.StopAsync();
+        await cluster.AllReplicasAreEqualAsync();
+        await load.EveryAcknowledgedWriteIsThereAsync();
+    }
+
     /// <summary>
     /// The node stops again while it receives a snapshot. Before its next start, the region is split and changes its leader, so the chunks
     /// that the node has already staged are useless.
@@ -123,11 +148,11 @@ public sealed class SnapshotInFlightTests
     }
 
     private static Task<TestCluster> StartAsync(string more = "") => TestCluster.StartAsync(3, $$"""
-        {{more}}
         tikv.region { log-compaction-threshold = 8 KiB, log-limit = 16 KiB, catch-up-log-limit = 16 KiB }
         tikv.store.peer-restart-backoff = 50ms
         tikv.snapshot.chunk-timeout = 2s
         tikv.storage.snapshot-chunk-size = 8 KiB
+        {{more}}
         """);
 
     /// <summary>

@@ -248,6 +248,12 @@ internal sealed class PeerCluster
 
         public List<RaftMessage> HeldPulls { get; } = [];
 
+        /// <summary>Whether the peer has ever called a pull urgent.</summary>
+        public bool HasExpeditedPull { get; private set; }
+
+        /// <summary>Whether the peer has ever asked to cancel a pull.</summary>
+        public bool HasCancelledPull { get; private set; }
+
         /// <summary>The number of snapshots that this peer has made for its followers.</summary>
         public int SnapshotsMade { get; private set; }
 
@@ -302,6 +308,8 @@ internal sealed class PeerCluster
                 HeldPulls.Add(held);
             else if (output.PullSnapshot is { } announced)
                 Peer.SnapshotStaged(announced, _cluster.Now);
+            HasExpeditedPull |= output.ExpeditePull;
+            HasCancelledPull |= output.CancelPull;
             if (output.UnusedSnapshot is not null)
                 Peer.UnusedSnapshotDeleted();
             if (output.Install is { } install)

@@ -267,6 +267,35 @@ public sealed class PeerLifeTests
     }
 
     [Fact]
+    public void Snapshot_becomes_urgent_when_the_region_has_no_majority_without_it()
+    {
+        var (cluster, leader, behind) = PullingFollower();
+        Write(cluster, leader, 30);
+        Assert.False(behind.HasExpeditedPull);
+        cluster.CutOff(cluster.Replicas.Single(r => r != leader && r != behind).StoreId);
+        cluster.Tick(25);
+        Assert.True(behind.HasExpeditedPull);
+    }
+
+    [Fact]
+    public void Follower_gives_up_the_snapshot_of_a_lost_leader_for_that_of_the_next_one()
+    {
+        var (cluster, leader, behind) = PullingFollower();
+        cluster.CutOff(leader.StoreId);
+        cluster.Tick(50);
+        Assert.True(behind.HasCancelledPull);
+        Assert.True(behind.Peer.SnapshotPullFailed(Assert.Single(behind.HeldPulls)));
+        cluster.Run();
+        var next = cluster.LeaderOf(1);
+        Assert.Equal((next.StoreId, true), (behind.HeldPulls[1].FromPeer.StoreId, behind.HasExpeditedPull));
+
+        behind.Peer.SnapshotStaged(behind.HeldPulls[1], cluster.Now);
+        Write(cluster, next, 1);
+        AwaitHeartbeat(cluster);
+        Assert.Equal((next.Peer.LastIndex, 1), (behind.Peer.AppliedIndex, next.SnapshotsMade));
+    }
+
+    [Fact]
     public void Log_kept_for_a_follower_that_receives_a_snapshot_is_bounded()
     {
         var (cluster, leader, behind) = PullingFollower();

@@ -409,6 +409,10 @@ public sealed class PeerShellTests : IDisposable
 
         public void PullSnapshot(RaftMessage announcement) => throw new NotSupportedException();
 
+        public void ExpeditePull() => throw new NotSupportedException();
+
+        public void CancelPull() => throw new NotSupportedException();
+
         public void RegionsCreated(IReadOnlyList<Region> regions, bool campaign) => throw new NotSupportedException();
 
         public void PeerDestroyed(Region tombstone)

@@ -61,6 +61,37 @@ public sealed class SnapshotPullsTests
         Assert.Equal(["for a", "for b", "for c"], _started);
     }
 
+    [Fact]
+    public void Urgent_pulls_wait_only_for_each_other()
+    {
+        foreach (var peer in "abcdef")
+            _pulls.Pull($"{peer}", Of(peer), _now);
+        Assert.Equal("for a", _pulls.Expedite("a", _now));
+        Assert.Equal("for e", _pulls.Expedite("e", _now));
+        Assert.Null(_pulls.Expedite("f", _now));
+        _pulls.ReceiverStopped("for a", _now);
+        Assert.Equal(["for a", "for b", "for e", "for f"], _started);
+
+        // The next pull of a peer is not urgent, whatever its last one was.
+        Assert.Null(_pulls.Expedite("a", _now));
+        _pulls.ReceiverStopped("for e", _now);
+        _pulls.Pull("a", Of('a'), _now);
+        Assert.Equal(4, _started.Count);
+    }
+
+    [Fact]
+    public void Cancelled_pull_fails_at_once_if_it_waits_and_otherwise_when_its_receiver_has_ended()
+    {
+        foreach (var peer in "abc")
+            _pulls.Pull($"{peer}", Of(peer), _now);
+        _pulls.Cancel("a");
+        _pulls.Cancel("c");
+        Assert.Equal(["for a"], _told);
+        _pulls.ReceiverStopped("for a", _now);
+        Assert.Equal(["c", "a"], _failures.Select(f => f.Peer));
+        Assert.Equal(["for b"], _pulls.Receivers);
+    }
+
     /// <summary>Its sender may be down. Then each of its snapshots would keep a receiver waiting.</summary>
     [Fact]
     public void Pull_fails_if_its_sender_has_dropped_the_snapshot_meanwhile()

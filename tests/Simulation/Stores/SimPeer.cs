@@ -285,6 +285,10 @@ internal sealed class SimPeer : IPeerHost
 
     public void PullSnapshot(RaftMessage announcement) => _store.PullSnapshot(this, announcement);
 
+    public void ExpeditePull() => _store.ExpeditePull(this);
+
+    public void CancelPull() => _store.CancelPull(this);
+
     public void RegionsCreated(IReadOnlyList<Region> regions, bool campaign) => _store.OnCreated(regions, campaign);
 
     public void PeerDestroyed(Region tombstone)

@@ -569,6 +569,11 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public void PullSnapshot(SimPeer peer, RaftMessage announcement) => _mailbox.Post(() => _pulls.Pull(peer, announcement, Now));
 
+    /// <summary>Changes only the order of pulls, because the simulation has no rate limit.</summary>
+    public void ExpeditePull(SimPeer peer) => _mailbox.Post(() => _pulls.Expedite(peer, Now));
+
+    public void CancelPull(SimPeer peer) => _mailbox.Post(() => _pulls.Cancel(peer));
+
     public void OnReceiverStopped(SimReceiver receiver) => _mailbox.Post(() => _pulls.ReceiverStopped(receiver, Now));
 
     // ---- clients
