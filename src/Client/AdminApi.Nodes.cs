@@ -15,6 +15,21 @@ public sealed partial class AdminApi
         AskNodeAsync<ClusterStateResponse>("listing the nodes", CallKind.Read, new ClusterStateRequest(), cancellation);
 
     /// <summary>
+    /// Asks a node whether every region, and PD's meta group, keeps a majority of up-to-date replicas if it stops now. The answer reserves
+    /// nothing: two nodes may each be safe to stop, but not together. Works without PD (<see cref="TikvClient.ForNodes"/>).
+    /// </summary>
+    /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="GetNodesAsync"/> shows it.</param>
+    /// <returns>The reasons why the node should not stop; empty if it may.</returns>
+    /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
+    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync(string node, CancellationToken cancellation = default)
+    {
+        var request = new SafeToStopRequest { Address = NodeAddress(node) };
+        var response = await AskNodeAsync<SafeToStopResponse>($"check of node {node}", CallKind.Read, request, cancellation)
+            .ConfigureAwait(false);
+        return response.Reasons;
+    }
+
+    /// <summary>
     /// Shuts a node down gracefully: it transfers its leaderships to other nodes and leaves the cluster. Returns as soon as the node has
     /// begun to leave. Works without PD (<see cref="TikvClient.ForNodes"/>).
     /// </summary>

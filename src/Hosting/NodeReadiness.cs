@@ -23,10 +23,16 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
     /// </summary>
     public string Obstacle { get; init; } = "";
 
+    /// <summary>
+    /// What the node's replicas have yet to catch up with since it started; empty if there is nothing. Checked only if nothing else is
+    /// missing. The node serves clients meanwhile, but the cluster can't spare another node yet.
+    /// </summary>
+    public string CatchingUp { get; init; } = "";
+
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>True if the node can be used.</summary>
-    public bool IsReady => StorageOpen && MemberUp && PdKnown && Accepted;
+    public bool IsReady => StorageOpen && MemberUp && PdKnown && Accepted && CatchingUp.Length == 0;
 
     /// <summary>Describes what is missing; empty if the node is ready.</summary>
     public string Missing => string.Join(", ", ((string?[])
@@ -41,13 +47,15 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
             ? "PD has not registered the node's store yet, or the meta group has not accepted its member"
             : null,
         .. Refusals,
+        CatchingUp.Length == 0 ? null : CatchingUp,
     ]).OfType<string>());
 
     /// <summary>Risks for the cluster that exist although the node is ready, for example data that only one store has.</summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
 
     /// <summary>
-    /// Determines the current state of a node. If the node is a member, asks PD, which takes up to one second per request.
+    /// Determines the current state of a node. If the node is a member, asks PD, which takes up to one second per request. Until its
+    /// replicas have caught up, also asks the other stores.
     /// </summary>
     public static async Task<NodeReadiness> OfAsync(TikvHost host)
     {
@@ -63,6 +71,7 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
         };
         if (!now.IsReady)
             return now;
+        now = now with { CatchingUp = await tikv.CatchingUpAsync().ConfigureAwait(false) };
         var status = await AskPdAsync<GetStoreStatusResponse>(
             system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
         return now with { Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? []] };

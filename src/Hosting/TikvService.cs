@@ -33,7 +33,10 @@ public sealed class TikvService : IHostedService, IAsyncDisposable
     public Task StopAsync(CancellationToken cancellationToken) =>
         _host is { } host ? Task.WhenAny(host.StopAsync()).WaitAsync(cancellationToken) : Task.CompletedTask;
 
-    /// <summary>Waits until the node is ready (<see cref="NodeReadiness"/>) and its ports for clients accept requests.</summary>
+    /// <summary>
+    /// Waits until the node is ready (<see cref="NodeReadiness"/>) and its ports for clients accept requests. After a restart, that
+    /// includes the time that its replicas need to catch up.
+    /// </summary>
     /// <exception cref="Storage.StorageException">The node has ended, see <see cref="TikvHost.Ended"/>.</exception>
     /// <exception cref="InvalidOperationException">The node was stopped.</exception>
     public async Task ReadyAsync(CancellationToken cancellation = default)

@@ -26,6 +26,9 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// <summary>Additional arguments for every node.</summary>
     public string Settings { get; init; } = "";
 
+    /// <summary>Whether the nodes serve their management pages.</summary>
+    public bool HasManagement { get; init; }
+
     /// <summary>The additional environment variables of each node.</summary>
     public Func<int, IReadOnlyDictionary<string, string>?> Environment { get; init; } = _ => null;
 
@@ -50,6 +53,9 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// <summary>Returns the gRPC address of a node's store.</summary>
     public string StoreOf(int node) => AddressOf(node, 20160);
 
+    /// <summary>Returns the address of a node's management pages.</summary>
+    public string ManagementOf(int node) => AddressOf(node, 8558);
+
     /// <summary>Returns the actor protocol's address of the node whose store has this gRPC address.</summary>
     public string AddressOfStore(string address) => AddressOf(Enumerable.Range(0, _nodes.Length).Single(n => StoreOf(n) == address));
 
@@ -65,7 +71,7 @@ internal sealed class ServerCluster : IAsyncDisposable
         var place = _network is null ? $"--port-offset {_portOffset + node}" : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
         return _nodes[node] = new TkvProcess(
             $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} {arguments} "
-                + "--set tikv.management.enabled=off",
+                + $"--set tikv.management.enabled={(HasManagement ? "on" : "off")}",
             Environment(node), _network?.On(node + 1));
     }
 

@@ -6,13 +6,15 @@ namespace TiKvActors.Actors.Membership;
 
 /// <summary>
 /// The actor <c>/user/tikv/cluster</c>. Tells administrators the state of the Akka cluster as this node sees it,
-/// and removes members on request.
+/// says whether a member is safe to stop, and removes members on request.
 /// </summary>
-public sealed class ClusterAdministration : UntypedActor
+/// <param name="whyUnsafeToStop">Returns the reasons why this node should not stop now.</param>
+public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) : UntypedActor
 {
     private readonly Cluster _cluster = Cluster.Get(Context.System);
 
-    public static Props Props() => Akka.Actor.Props.Create(() => new ClusterAdministration());
+    public static Props Props(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) =>
+        Akka.Actor.Props.Create(() => new ClusterAdministration(whyUnsafeToStop));
 
     protected override void OnReceive(object message)
     {
@@ -24,10 +26,24 @@ public sealed class ClusterAdministration : UntypedActor
             case ClusterChangeRequest request:
                 Sender.Tell(new ClusterChangeResponse { Error = Change(_cluster, request) });
                 break;
+            case SafeToStopRequest request when request.Address == HostAndPort(_cluster.SelfAddress):
+                whyUnsafeToStop().PipeTo(Sender, success: reasons => new SafeToStopResponse { Reasons = { reasons } });
+                break;
+            case SafeToStopRequest request:
+                Forward(request);
+                break;
             default:
                 Unhandled(message);
                 break;
         }
+    }
+
+    private void Forward(SafeToStopRequest request)
+    {
+        if (State(_cluster).Members.Any(m => m.Address == request.Address && !m.Unreachable))
+            Context.ActorSelection(NodePaths.UserActor(Context.System, request.Address, NodePaths.ClusterName)).Tell(request, Sender);
+        else
+            Sender.Tell(new SafeToStopResponse { Reasons = { $"{request.Address} is not a reachable member, so it cannot be asked" } });
     }
 
     public static ClusterStateResponse State(Cluster cluster)

@@ -32,6 +32,8 @@ public sealed class TikvExtension : IExtension
     /// <summary>The least free space with which the engines are opened: RocksDB writes files while it recovers.</summary>
     private const long RecoveryBytes = 16 << 20;
 
+    private const string NotServing = "the node's replicas have not started";
+
     private static readonly TimeSpan _handOverGrace = TimeSpan.FromSeconds(1);
 
     private readonly TaskCompletionSource<StoreEngines> _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -172,6 +174,29 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>Null while the store doesn't serve.</summary>
     public HealthFeedback? Health => Node?.Services?.Health;
+
+    /// <summary>
+    /// Describes what the node's replicas, including its member of the meta group, have yet to catch up with since the engines were opened.
+    /// Until they have caught up, asks the other stores, which takes up to 2.5 s.
+    /// </summary>
+    /// <returns>Empty if there is nothing to wait for.</returns>
+    public Task<string> CatchingUpAsync() =>
+        !KeepsData ? Task.FromResult("")
+        : ServingNode is { } node ? node.CatchUp.CheckAsync(() => ReplicaSurveys.OfAsync(node))
+        : Task.FromResult(NotServing);
+
+    /// <summary>
+    /// Asks the other stores whether every region, and the meta group, keeps a majority of up-to-date replicas if this node stops now.
+    /// Takes up to 2.5 s, and doesn't need PD. The answer reserves nothing: two nodes may each be safe to stop, but not together.
+    /// </summary>
+    /// <returns>The reasons why the node should not stop; empty if it may.</returns>
+    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync() =>
+        !KeepsData ? []
+        : ServingNode is { } node
+            ? [.. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false)).SelectMany(s => s.WhyUnsafeToStop()).Distinct()]
+            : [NotServing];
+
+    private NodeState? ServingNode => Node is { } node && (node.Services is not null || !Settings.StoreEnabled) ? node : null;
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
     /// <returns>

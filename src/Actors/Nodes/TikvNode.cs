@@ -73,7 +73,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     protected override void PreStart()
     {
         if (_extension.Membership is not null)
-            Context.ActorOf(ClusterAdministration.Props(), NodePaths.ClusterName);
+            Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
         _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
         StartPd();
         Context.ActorOf(MembersProxy.Props(_settings.Meta), "members");

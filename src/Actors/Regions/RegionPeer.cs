@@ -114,6 +114,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
                 if (_shell.Status is { } status)
                     Sender.Tell(status);
                 break;
+            case ReplicaSurveyRequest:
+                Sender.Tell(_shell.Report());
+                break;
             case JournalPurged:
                 _shell.JournalPurged();
                 break;

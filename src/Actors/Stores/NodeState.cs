@@ -33,6 +33,8 @@ internal sealed class NodeState(
 
     public PdTime PdTime { get; } = new(clock);
 
+    public CatchUpWatch CatchUp { get; } = new(clock, isNew: engines is { Ident: null, MetaMembership: null });
+
     /// <summary>Counts the requests that the gateway has accepted and not answered.</summary>
     public required Admission Requests { get; init; }
 

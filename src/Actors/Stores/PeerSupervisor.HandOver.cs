@@ -30,6 +30,9 @@ internal abstract partial class PeerSupervisor
 
     private bool IsHandingOver => Timers.IsTimerActive(HandOverTimer);
 
+    /// <summary>Whether the node has begun to shut down.</summary>
+    protected bool IsStopping => !_handOverWanted.IsNobody();
+
     /// <summary>The name used in log messages.</summary>
     protected abstract string Name { get; }
 
@@ -40,8 +43,8 @@ internal abstract partial class PeerSupervisor
 
     private void BeginHandOver(HandOver wanted)
     {
-        OnHandOver();
         _handOverWanted = Sender;
+        OnHandOver();
         foreach (var (regionId, peer) in _services.Router.Peers)
             HandOverFrom(peer, regionId);
         Timers.StartSingleTimer(HandOverTimer, HandOverExpired.Instance, wanted.Timeout);

@@ -213,6 +213,12 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 _peers.Destroyed(destroyed.RegionId, destroyed.PeerId, destroyed.Region);
                 OnHandedOver(destroyed.RegionId);
                 return true;
+            case ReplicaSurveys.Start:
+                ReplicaSurveys.AskStoresAsync(Context.System, _services).PipeTo(Sender);
+                return true;
+            case ReplicaSurveyRequest survey:
+                ReplicaSurveys.AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping).PipeTo(Sender);
+                return true;
             case HandOver wanted:
                 BeginHandOver(wanted);
                 return true;

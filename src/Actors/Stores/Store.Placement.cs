@@ -42,7 +42,6 @@ internal sealed partial class Store
     private APIVersion _apiVersion;
     private bool _isRegistered;
     private bool _isBootstrapped;
-    private bool _isStopping;
     private readonly List<RegionHeartbeat> _heartbeats = [];
 
     /// <summary>The address from which each store last sent, if it is the store's registered one.</summary>
@@ -172,15 +171,11 @@ internal sealed partial class Store
         Header = PdHeader(),
         Stats = TakeStats(),
         Address = _address,
-        IsStopping = _isStopping,
+        IsStopping = IsStopping,
     }, Self);
 
     /// <summary>Tells PD at once, so that it doesn't transfer leaders back to this store.</summary>
-    protected override void OnHandOver()
-    {
-        _isStopping = true;
-        SendStoreHeartbeat();
-    }
+    protected override void OnHandOver() => SendStoreHeartbeat();
 
     private bool OnPlacement(object message)
     {

@@ -94,6 +94,9 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ClusterChangeResponse> ChangeCluster(ClusterChangeRequest request, ServerCallContext context) =>
         AskNodeAsync<ClusterChangeResponse>("cluster", request, context);
 
+    public override Task<SafeToStopResponse> CheckSafeToStop(SafeToStopRequest request, ServerCallContext context) =>
+        AskNodeAsync<SafeToStopResponse>("cluster", request, context);
+
     /// <param name="name">The actor that answers, <c>/user/tikv/{name}</c>.</param>
     private Task<T> AskNodeAsync<T>(string name, Google.Protobuf.IMessage request, ServerCallContext context) =>
         NodeActors.AskAsync<T>(actors.Local(name), request, CallTime.Of(context));

@@ -13,9 +13,9 @@ internal static class ClusterCommand
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(200);
 
     public static Command Create(CommonOptions common) => new(
-        "cluster", "Members of the Akka cluster: show, join, leave, down\n\nExample: ./tkv ctl cluster show")
+        "cluster", "Members of the Akka cluster: show, join, safe-to-stop, leave, down\n\nExample: ./tkv ctl cluster show")
     {
-        Show(common), Join(common), Leave(common), Down(common),
+        Show(common), Join(common), SafeToStop(common), Leave(common), Down(common),
     };
 
     private static Command Show(CommonOptions common)
@@ -73,6 +73,29 @@ internal static class ClusterCommand
         }
     }
 
+    private static Command SafeToStop(CommonOptions common)
+    {
+        var node = Node();
+        var command = new Command(
+            "safe-to-stop",
+            "Check that all regions and PD keep a majority if a node stops now; the exit status is 1 if they don't"
+                + "\n\nExample: ./tkv ctl cluster safe-to-stop 127.0.0.1:2553")
+        {
+            node,
+        };
+        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
+        {
+            var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
+            var reasons = await client.WhyUnsafeToStopAsync(address, cancellation);
+            if (output.Json)
+                output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
+            else
+                output.Line($"{address} is {(reasons.Count == 0 ? "safe to stop" : $"not safe to stop: {string.Join("; ", reasons)}")}");
+            return reasons.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+        }));
+        return command;
+    }
+
     private static Command Leave(CommonOptions common) => Change(
         common, "leave", "Stop a node remotely: it hands its leaders to other nodes, leaves the cluster and exits",
         "is leaving the cluster: its process exits after other nodes have taken over its leaders",
@@ -85,20 +108,27 @@ internal static class ClusterCommand
     private static Command Change(
         CommonOptions common, string name, string what, string done, Func<AdminApi, string, CancellationToken, Task> change)
     {
-        var node = new Argument<string>("NODE") { Description = "Address of the node (HOST:PORT), as 'show' lists it" };
+        var node = Node();
         var command = new Command(name, $"{what}\n\nExample: ./tkv ctl cluster {name} 127.0.0.1:2553") { node };
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
         {
-            var given = parsed.GetRequiredValue(node);
-            var members = (await client.GetNodesAsync(cancellation)).Members.Select(m => m.Address).ToList();
-            var address = members.Find(m => m == given) ?? await HostNames.FindAsync(given, members, cancellation)
-                ?? throw new CommandException(
-                    ExitCode.NotFound, $"{given} is not a member of the cluster; the members are {string.Join(", ", members)}");
+            var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
             await change(client, address, cancellation);
             output.Message($"{address} {done}");
             return ExitCode.Done;
         }));
         return command;
+    }
+
+    private static Argument<string> Node() => new("NODE") { Description = "Address of the node (HOST:PORT), as 'show' lists it" };
+
+    /// <summary>Returns the address under which the cluster knows a node.</summary>
+    private static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
+    {
+        var members = (await client.GetNodesAsync(cancellation)).Members.Select(m => m.Address).ToList();
+        return members.Find(m => m == given) ?? await HostNames.FindAsync(given, members, cancellation)
+            ?? throw new CommandException(
+                ExitCode.NotFound, $"{given} is not a member of the cluster; the members are {string.Join(", ", members)}");
     }
 
     private static void Print(ClusterStateResponse state, Output output)

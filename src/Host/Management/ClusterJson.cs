@@ -4,15 +4,29 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;
 
-/// <summary>Writes the members of the Akka cluster, as one node sees them, as JSON.</summary>
+/// <summary>Writes the members of the Akka cluster, as one node sees them, and whether one of them is safe to stop, as JSON.</summary>
 internal static class ClusterJson
 {
-    public static string Text(ClusterStateResponse state)
+    public static string Text(ClusterStateResponse state) => Text(json => Write(json, state));
+
+    public static string Text(Action<Utf8JsonWriter> write)
     {
         using var buffer = new MemoryStream();
         using (var json = new Utf8JsonWriter(buffer))
-            Write(json, state);
+            write(json);
         return Encoding.UTF8.GetString(buffer.ToArray());
+    }
+
+    /// <param name="reasons">Why the node should not stop.</param>
+    public static void WriteSafeToStop(Utf8JsonWriter json, IReadOnlyList<string> reasons)
+    {
+        json.WriteStartObject();
+        json.WriteBoolean("safe", reasons.Count == 0);
+        json.WriteStartArray("reasons");
+        foreach (var reason in reasons)
+            json.WriteStringValue(reason);
+        json.WriteEndArray();
+        json.WriteEndObject();
     }
 
     public static void Write(Utf8JsonWriter json, ClusterStateResponse state)

@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Grpc.Pages;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
@@ -46,6 +47,7 @@ internal sealed class ManagementServer : IAsyncDisposable
     {
         web.MapGet("/alive", () => Results.Text("alive\n"));
         web.MapGet("/ready", () => ReadyAsync(host));
+        web.MapGet("/safe-to-stop", () => SafeToStopAsync(host));
         web.MapGet(
             "/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
         web.MapDelete("/cluster/members/{address}", (string address) => Change(host, settings, address, "leave"));
@@ -68,6 +70,14 @@ internal sealed class ManagementServer : IAsyncDisposable
             warnings = now.Warnings,
         });
         return Results.Text(text + "\n", Json, statusCode: now.IsReady ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
+    }
+
+    private static async Task<IResult> SafeToStopAsync(TikvHost host)
+    {
+        var reasons = await Tikv.Get(host.System).WhyUnsafeToStopAsync();
+        return Results.Text(
+            ClusterJson.Text(json => ClusterJson.WriteSafeToStop(json, reasons)) + "\n", Json,
+            statusCode: reasons.Count == 0 ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
     }
 
     private static IResult Change(TikvHost host, ManagementSettings settings, string address, string? operation)

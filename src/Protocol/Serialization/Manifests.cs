@@ -230,6 +230,10 @@ public static class Manifests
         ("cSr", ClusterStateResponse.Descriptor),
         ("cC", ClusterChangeRequest.Descriptor),
         ("cCr", ClusterChangeResponse.Descriptor),
+        ("cT", SafeToStopRequest.Descriptor),
+        ("cTr", SafeToStopResponse.Descriptor),
+        ("cR", ReplicaSurveyRequest.Descriptor),
+        ("cRr", ReplicaSurveyResponse.Descriptor),
 
         ("eM", MoveShardsRequest.Descriptor),
         ("eMr", MoveShardsResponse.Descriptor),

@@ -136,6 +136,24 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             .Select(f => RegionState.FindPeer(Region, f.Id)).OfType<MetaPeer>(),
     ];
 
+    /// <summary>
+    /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a busy region always lack the newest entries, so one
+    /// lags only if it lacks more than the leader keeps in memory.
+    /// </summary>
+    public Protocol.ReplicaReport Report()
+    {
+        var needed = Math.Min(CommittedIndex, Math.Max(TruncatedIndex, _segments.IndexKeeping(_config.Raft.MaxCachedLogBytes)));
+        var lagging = _raft.Followers.Where(f => f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed);
+        return new()
+        {
+            RegionId = Region.Id,
+            Peers = { Region.Peers },
+            Term = Term,
+            Leads = IsLeader,
+            LaggingPeerIds = { lagging.Select(f => f.Id) },
+        };
+    }
+
     /// <summary>Whether this peer leads and a voter has not responded for a while.</summary>
     public bool HasAbsentMember => Region.Peers.Any(p => _raft.IsAbsent(p.Id));
 

@@ -88,6 +88,10 @@ internal sealed partial class PeerShell
         }
         : null;
 
+    /// <inheritdoc cref="Peer.Report"/>
+    public ReplicaReport Report() =>
+        _phase is Phase.Running or Phase.Installing ? _peer.Report() : new() { RegionId = _start.RegionId, IsOutOfService = true };
+
     /// <summary>The peer; null before it has started, and if it is damaged.</summary>
     internal Peer? Peer => _peer;
 

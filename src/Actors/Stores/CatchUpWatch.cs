@@ -1,0 +1,34 @@
+using TiKvActors.Regions;
+using TiKvActors.Regions.Stores;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>
+/// Finds out whether a node's replicas have caught up since it opened its engines. Once they have, it asks no more: replicas that fall
+/// behind under load, or that PD adds, don't make a running node unready. Thread-safe.
+/// </summary>
+/// <param name="isNew">True for a new data directory, which has missed nothing.</param>
+internal sealed class CatchUpWatch(MonotonicClock clock, bool isNew)
+{
+    private readonly Lock _lock = new();
+    private Task<string> _last = Task.FromResult("");
+    private TimeSpan _validUntil = isNew ? TimeSpan.MaxValue : TimeSpan.MinValue;
+
+    /// <param name="survey">Surveys the node's replicas.</param>
+    /// <returns>What the node still waits for; empty if there is nothing.</returns>
+    public Task<string> CheckAsync(Func<Task<ReplicaSurvey[]>> survey)
+    {
+        lock (_lock)
+            return _last.IsCompleted && clock.Now >= _validUntil ? _last = SurveyAsync(survey) : _last;
+    }
+
+    private async Task<string> SurveyAsync(Func<Task<ReplicaSurvey[]>> survey)
+    {
+        var began = clock.Now;
+        var surveys = await survey().ConfigureAwait(false);
+        // A survey of thousands of regions takes CPU time that they need to start, so its result is reused for as long as it took.
+        lock (_lock)
+            _validUntil = surveys.All(s => s.HasCaughtUp) ? TimeSpan.MaxValue : clock.Now + (clock.Now - began);
+        return string.Join(", ", surveys.SelectMany(s => s.CatchingUp()).Distinct());
+    }
+}

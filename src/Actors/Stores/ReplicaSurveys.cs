@@ -1,0 +1,77 @@
+using Akka.Actor;
+using TiKvActors.Actors.Regions;
+using TiKvActors.Protocol;
+using TiKvActors.Regions.Stores;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>
+/// Gathers the reports for a <see cref="ReplicaSurvey"/>: a store asks all stores, and each of them asks its peers. That wakes no region.
+/// </summary>
+internal static class ReplicaSurveys
+{
+    /// <summary>Asks a supervisor for the <see cref="ReplicaSurvey"/> of its own replicas.</summary>
+    public sealed class Start
+    {
+        public static readonly Start Instance = new();
+    }
+
+    // Each of these waits for the one before it.
+    private static readonly TimeSpan _peerTimeout = TimeSpan.FromSeconds(1.5);
+    private static readonly TimeSpan _storeTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan _surveyTimeout = TimeSpan.FromSeconds(2.5);
+
+    /// <summary>Surveys a node's store and its member of the meta group, as far as it has them.</summary>
+    public static Task<ReplicaSurvey[]> OfAsync(NodeState node) => Task.WhenAll(
+        new[] { node.Services?.Store, node.MetaGroup }.OfType<IActorRef>().Select(async supervisor =>
+            await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false) ?? new ReplicaSurvey(0, [])));
+
+    /// <summary>Asks this store, and all others that it knows and can reach.</summary>
+    public static async Task<ReplicaSurvey> AskStoresAsync(ActorSystem system, StoreServices services)
+    {
+        var request = new ReplicaSurveyRequest { StoreId = services.StoreId };
+        var asked = services.Addresses.Select(store => AskStoreAsync(store.Key, store.Value))
+            .Append(AskAsync<ReplicaSurveyResponse>(services.Store, request, _storeTimeout));
+        return new ReplicaSurvey(services.StoreId, [.. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<ReplicaSurveyResponse>()]);
+
+        async Task<ReplicaSurveyResponse?> AskStoreAsync(ulong id, string address)
+        {
+            if (NodeConnections.Get(system).LossOf(address) is not { } loss)
+                return null;
+            var store = system.ActorSelection(NodePaths.UserActor(system, address, services.ActorName));
+            var answer = await AskAsync<ReplicaSurveyResponse>(store, request, _storeTimeout, loss).ConfigureAwait(false);
+            // Another store may have got the address.
+            return answer?.StoreId == id ? answer : null;
+        }
+    }
+
+    /// <summary>Answers a survey with the reports of a store's peers.</summary>
+    public static async Task<ReplicaSurveyResponse> AskPeersAsync(
+        ReplicaSurveyRequest request, ulong storeId, IReadOnlyList<IActorRef> peers, bool isStopping)
+    {
+        var reports = await Task.WhenAll(peers.Select(peer => AskAsync<ReplicaReport>(peer, request, _peerTimeout))).ConfigureAwait(false);
+        var wanted = reports.OfType<ReplicaReport>()
+            .Where(r => storeId == request.StoreId || r.Peers.Any(p => p.StoreId == request.StoreId));
+        return new ReplicaSurveyResponse
+        {
+            StoreId = storeId,
+            Replicas = { wanted },
+            IsComplete = reports.All(r => r is not null),
+            IsStopping = isStopping,
+        };
+    }
+
+    /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
+    private static async Task<T?> AskAsync<T>(ICanTell actor, object request, TimeSpan timeout, CancellationToken loss = default)
+        where T : class
+    {
+        try
+        {
+            return await actor.Ask<T>(request, timeout, loss).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,120 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Tests.Peers;
+
+namespace TiKvActors.Regions.Tests.Stores;
+
+/// <summary>Tests surveys of one region with real peers. A store that is cut off doesn't answer.</summary>
+public sealed class ReplicaSurveyTests
+{
+    private const string Weakened = "region 1 would have no majority, because other replicas are down or still catching up";
+
+    private readonly PeerCluster _cluster = new(3, c => c with { LogCompactionThresholdBytes = 2_000, LogLimitBytes = 8_000 });
+    private readonly PeerCluster.Replica _leader;
+    private readonly PeerCluster.Replica _one;
+    private readonly PeerCluster.Replica _other;
+
+    public ReplicaSurveyTests()
+    {
+        _leader = _cluster.Elect();
+        (_one, _other) = (_cluster.Replicas.First(r => r != _leader), _cluster.Replicas.Last(r => r != _leader));
+    }
+
+    [Fact]
+    public void Every_store_of_a_healthy_region_has_caught_up_and_is_safe_to_stop() => Assert.All(_cluster.Replicas, replica =>
+    {
+        var survey = Survey(replica, _leader, _one, _other);
+        Assert.True(survey.HasCaughtUp);
+        Assert.Empty(survey.CatchingUp().Concat(survey.WhyUnsafeToStop()));
+    });
+
+    [Fact]
+    public void Other_stores_are_needed_until_a_returning_one_has_installed_its_snapshot()
+    {
+        _one.HoldPulls = true;
+        _cluster.CutOff(_one.StoreId);
+        for (var i = 0; i < 100; i++)
+        {
+            _cluster.Submit(_leader, TestWrite.Put(_leader, $"k{i}", new string('x', 200)));
+            _cluster.Tick();
+        }
+
+        _cluster.Reconnect(_one.StoreId);
+        for (var tick = 0; tick < 10; tick++)
+        {
+            Assert.Equal(["this node has not caught up with region 1"], Survey(_one, _leader, _one, _other).CatchingUp());
+            Assert.Empty(Survey(_one, _leader, _one, _other).WhyUnsafeToStop());
+            Assert.Equal([Weakened], Survey(_other, _leader, _one, _other).WhyUnsafeToStop());
+            Assert.Equal([Weakened], Survey(_leader, _leader, _one, _other).WhyUnsafeToStop());
+            _cluster.Tick();
+        }
+
+        _one.Peer.SnapshotStaged(Assert.Single(_one.HeldPulls), _cluster.Now);
+        _cluster.Tick(4);
+        Assert.True(Survey(_one, _leader, _one, _other).HasCaughtUp);
+        Assert.Empty(Survey(_other, _leader, _one, _other).WhyUnsafeToStop());
+    }
+
+    /// <summary>The leader has not noticed anything yet, or hibernates.</summary>
+    [Fact]
+    public void Replica_does_not_count_if_its_store_is_silent_or_stopping_or_it_is_out_of_service()
+    {
+        var stopping = Answer(_one);
+        stopping.IsStopping = true;
+        foreach (var answers in new ReplicaSurveyResponse[][] { [], [stopping], [OutOfService(_one)] })
+            Assert.Equal([Weakened], new ReplicaSurvey(_other.StoreId, [Answer(_leader), Answer(_other), .. answers]).WhyUnsafeToStop());
+    }
+
+    [Fact]
+    public void Store_waits_for_an_election_only_if_one_is_possible()
+    {
+        Assert.Equal(["no leader is elected yet for region 1"], Survey(_one, _one, _other).CatchingUp());
+        var alone = Survey(_one, _one);
+        Assert.Empty(alone.CatchingUp());
+        Assert.False(alone.HasCaughtUp);
+        Assert.Equal(["no leader has answered for region 1"], alone.WhyUnsafeToStop());
+    }
+
+    [Fact]
+    public void Report_of_a_deposed_leader_is_ignored()
+    {
+        var deposed = Answer(_leader);
+        deposed.Replicas[0].Term--;
+        Assert.False(new ReplicaSurvey(_one.StoreId, [deposed, Answer(_one), Answer(_other)]).HasCaughtUp);
+    }
+
+    [Fact]
+    public void Store_waits_for_a_voter_that_it_has_yet_to_create_but_not_for_a_learner_or_a_damaged_one()
+    {
+        var (leader, empty) = (Answer(_leader), new ReplicaSurveyResponse { StoreId = _one.StoreId, IsComplete = true });
+        Assert.NotEmpty(new ReplicaSurvey(_one.StoreId, [leader, empty]).CatchingUp());
+        Assert.Empty(new ReplicaSurvey(_one.StoreId, [leader, OutOfService(_one)]).CatchingUp());
+        leader.Replicas[0].Peers.Single(p => p.StoreId == _one.StoreId).Role = PeerRole.Learner;
+        Assert.True(new ReplicaSurvey(_one.StoreId, [leader, empty]).HasCaughtUp);
+    }
+
+    [Fact]
+    public void Store_that_does_not_know_all_its_replicas_is_neither_ready_nor_safe_to_stop()
+    {
+        var survey = Survey(_one, _leader, _other);
+        Assert.Contains("some replicas are still starting", survey.CatchingUp());
+        Assert.NotEmpty(survey.WhyUnsafeToStop());
+    }
+
+    [Fact]
+    public void Store_with_the_only_replica_is_never_safe_to_stop()
+    {
+        var only = new PeerCluster(1).Elect();
+        Assert.Equal(["region 1 would have no majority, because there are too few replicas"], Survey(only, only).WhyUnsafeToStop());
+    }
+
+    private static ReplicaSurvey Survey(PeerCluster.Replica of, params PeerCluster.Replica[] answering) =>
+        new(of.StoreId, [.. answering.Select(Answer)]);
+
+    private static ReplicaSurveyResponse Answer(PeerCluster.Replica replica) =>
+        new() { StoreId = replica.StoreId, IsComplete = true, Replicas = { replica.Peer.Report().Clone() } };
+
+    private static ReplicaSurveyResponse OutOfService(PeerCluster.Replica replica) =>
+        new() { StoreId = replica.StoreId, IsComplete = true, Replicas = { new ReplicaReport { RegionId = 1, IsOutOfService = true } } };
+}
