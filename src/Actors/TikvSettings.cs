@@ -97,7 +97,7 @@ public sealed partial record TikvSettings
                 : throw new ArgumentException("tikv.data-directory is not set: a node needs a directory for its store"),
             PdEnabled = pd.ReadBoolean("enabled"),
             StoreEnabled = config.ReadBoolean("store.enabled"),
-            PdEndpoint = pd.GetString("endpoint"),
+            PdEndpoint = NetworkAddress.Normalize(pd.GetString("endpoint")),
             InitialStores = Count(pd, "initial-stores"),
             ApiVersion = apiVersion,
             Storage = StorageSettings.From(system),
@@ -337,7 +337,7 @@ public sealed partial record TikvSettings
             throw Invalid("meta.members", text, "of the form 1@host:port, with an id above 0");
         }
 
-        return new MetaMember { Id = id, Address = text[(at + 1)..] };
+        return new MetaMember { Id = id, Address = NetworkAddress.Normalize(text[(at + 1)..]) };
     }
 
     private static IReadOnlyList<StoreLabel> ReadLabels(Config config)

@@ -1,5 +1,4 @@
-using System.Globalization;
-using System.Net;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client;
 
@@ -24,21 +23,19 @@ internal readonly record struct Endpoint(string Host, int Port)
             ? endpoints : throw new InvalidRequestException($"no endpoint in \"{list}\": write HOST:PORT[,HOST:PORT…]");
     }
 
-    /// <param name="text">HOST:PORT or http://HOST:PORT, which other tools of TiKV accept, too.</param>
+    /// <param name="text">
+    /// HOST:PORT or http://HOST:PORT, which other tools of TiKV accept, too. If an IPv6 address has no brackets and can be read with or
+    /// without a port, its last number is the port.
+    /// </param>
     /// <param name="defaultPort">The port to use if the text has none.</param>
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>
     public static Endpoint Parse(string text, int defaultPort = DefaultPort)
     {
         var address = text.StartsWith(Http, StringComparison.OrdinalIgnoreCase) ? text[Http.Length..].TrimEnd('/') : text;
-        var colon = address.LastIndexOf(':');
-        if (colon < 0 && address.Length > 0)
-            return new Endpoint(address, defaultPort);
-        if (colon > 0 && !address.Contains("://", StringComparison.Ordinal)
-            && int.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
-            && port is > 0 and <= IPEndPoint.MaxPort)
-            return new Endpoint(address[..colon], port);
+        if ((NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort))) is var (host, port))
+            return new Endpoint(host, port);
         throw new InvalidRequestException($"malformed endpoint \"{text}\": write HOST:PORT with a port of 1 to 65535");
     }
 
-    public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Host}:{Port}");
+    public override string ToString() => NetworkAddress.Join(Host, Port);
 }

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Net;
 using Akka.Actor;
 using Akka.Event;
@@ -245,6 +244,6 @@ public sealed class GrpcNode : IAsyncDisposable
     private string AddressOf(GrpcServer server)
     {
         var host = WebServer.IsAnyAddress(_settings.Common.Host) ? IPAddress.Loopback.ToString() : _settings.Common.Host;
-        return string.Create(CultureInfo.InvariantCulture, $"{host}:{server.Port}");
+        return NetworkAddress.Join(host, server.Port);
     }
 }

@@ -1,9 +1,9 @@
-using System.Globalization;
 using System.Net;
 using Akka.Configuration;
 using TiKvActors.Actors;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Grpc;
 
@@ -19,14 +19,15 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
     public static Config Reference { get; } =
         ConfigurationFactory.FromResource("TiKvActors.Grpc.reference.conf", typeof(GrpcNodeSettings).Assembly);
 
-    public string PdAddress => HostAndPort(Common.Host, PdPort);
+    public string PdAddress => NetworkAddress.Join(Common.Host, PdPort);
 
-    public string StoreAddress => HostAndPort(Common.Host, StorePort);
+    public string StoreAddress => NetworkAddress.Join(Common.Host, StorePort);
 
     /// <summary>The addresses at which clients reach the ports.</summary>
     public ClientAddresses Advertised => new(
-        HostAndPort(AdvertisedHost, AdvertisedPdPort ?? PdPort), HostAndPort(AdvertisedHost, AdvertisedStorePort ?? StorePort),
-        HostAndPort(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
+        NetworkAddress.Join(AdvertisedHost, AdvertisedPdPort ?? PdPort),
+        NetworkAddress.Join(AdvertisedHost, AdvertisedStorePort ?? StorePort),
+        NetworkAddress.Join(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
 
     private string AdvertisedHost { get; init; } = "";
 
@@ -89,6 +90,4 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
 
     public GrpcNodeSettings Shifted(int by) =>
         this with { PdPort = PdPort + by, StorePort = StorePort + by, StatusPort = StatusPort + by };
-
-    private static string HostAndPort(string host, int port) => string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
 }

@@ -75,7 +75,7 @@ public sealed class TikvHost : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts the node's actor system.</summary>
+    /// <summary>Starts the node's actor system. Its host names must resolve: see <see cref="NodeNames"/>.</summary>
     /// <param name="config">
     /// The result of <see cref="TikvNodeOptions.ToConfig"/>, or an application's own configuration with the reference configurations as
     /// fallback.
@@ -93,6 +93,7 @@ public sealed class TikvHost : IAsyncDisposable
         TikvHost? host = null;
         try
         {
+            config = await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false);
             var grpc = GrpcNodeSettings.From(config);
             if (grpc.Common.Tls is { } tls)
                 (config, setups) = (_withTls.WithFallback(config), [.. setups, tls.ForActors()]);
@@ -202,11 +203,25 @@ public sealed class TikvHost : IAsyncDisposable
         while (await EndOfSystemAsync(_system).ConfigureAwait(false) is { } reason)
         {
             Restarting?.Invoke(reason);
+            // The next system could not listen without its name. Until the name resolves, this one serves what it can.
+            await WaitForNamesAsync().ConfigureAwait(false);
             await _system.Terminate().ConfigureAwait(false);
             if (_stop.IsCancellationRequested)
                 return;
             _system = Create(_systemName, _config, _setups);
             StartNode();
+        }
+    }
+
+    private async Task WaitForNamesAsync()
+    {
+        try
+        {
+            await NodeNames.WaitAsync(_config, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
+        {
+            // The node stops instead of restarting.
         }
     }
 

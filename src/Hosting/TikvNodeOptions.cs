@@ -4,6 +4,7 @@ using Akka.Configuration;
 using TiKvActors.Actors;
 using TiKvActors.Grpc;
 using TiKvActors.Hosting.Sessions;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Hosting;
 
@@ -21,7 +22,10 @@ public sealed record TikvNodeOptions
     /// <summary>The directory of the node's data. Required except for clients. It is created if it doesn't exist.</summary>
     public string? DataDirectory { get; init; }
 
-    /// <summary>The name or address under which other nodes and clients reach this node, and on which it listens.</summary>
+    /// <summary>
+    /// The name or address under which other nodes and clients reach this node, and on which it listens. An IPv6 address needs no brackets.
+    /// <see cref="TikvService"/> waits until a name resolves to an address of this machine.
+    /// </summary>
     public string Host { get; init; } = "127.0.0.1";
 
     /// <summary>
@@ -121,7 +125,7 @@ public sealed record TikvNodeOptions
     private int ClientPort(Config given, string key) =>
         Port == 0 && !given.HasPath(key) ? 0 : given.WithFallback(GrpcNodeSettings.Reference).GetInt(key) + ClientPortOffset;
 
-    private string Address => $"{Host}:{Number(PublicPort ?? Port)}";
+    private string Address => NetworkAddress.Join(Host, PublicPort ?? Port);
 
     private IReadOnlyList<string> MembersOf(Config given)
     {

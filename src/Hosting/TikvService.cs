@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
 
 namespace TiKvActors.Hosting;
@@ -14,18 +15,25 @@ public sealed class TikvService : IHostedService, IAsyncDisposable
 
     private readonly TikvNodeOptions _options;
     private readonly IHostApplicationLifetime _lifetime;
+    private readonly ILogger _log;
     private TikvHost? _host;
 
-    internal TikvService(TikvNodeOptions options, IHostApplicationLifetime lifetime) => (_options, _lifetime) = (options, lifetime);
+    internal TikvService(TikvNodeOptions options, IHostApplicationLifetime lifetime, ILogger log) =>
+        (_options, _lifetime, _log) = (options, lifetime, log);
 
     /// <summary>The running node.</summary>
     /// <exception cref="InvalidOperationException">The application has not started the service yet.</exception>
     public TikvHost Host => _host ?? throw new InvalidOperationException("the node has not been started yet");
 
-    /// <summary>Starts the node. Completes when its storage is open; <see cref="ReadyAsync"/> waits until the node can be used.</summary>
+    /// <summary>
+    /// Starts the node, as soon as its host name resolves. Completes when its storage is open; <see cref="ReadyAsync"/> waits until the
+    /// node can be used.
+    /// </summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        _host = await TikvHost.StartAsync(_options.ToConfig()).ConfigureAwait(false);
+        var config = _options.ToConfig();
+        await NodeNames.WaitAsync(config, _log.NameAwaited, cancellationToken).ConfigureAwait(false);
+        _host = await TikvHost.StartAsync(config).ConfigureAwait(false);
         _ = EndWithNodeAsync(_host);
     }
 

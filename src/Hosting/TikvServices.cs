@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace TiKvActors.Hosting;
 
@@ -10,7 +11,9 @@ public static class TikvServices
     /// <param name="configure">Returns the node's options. Called once.</param>
     public static IServiceCollection AddTiKvActors(this IServiceCollection services, Func<IServiceProvider, TikvNodeOptions> configure) =>
         services
-            .AddSingleton(provider => new TikvService(configure(provider), provider.GetRequiredService<IHostApplicationLifetime>()))
+            .AddSingleton(provider => new TikvService(
+                configure(provider), provider.GetRequiredService<IHostApplicationLifetime>(),
+                provider.GetRequiredService<ILogger<TikvService>>()))
             .AddHostedService(provider => provider.GetRequiredService<TikvService>());
 
     /// <inheritdoc cref="AddTiKvActors(IServiceCollection, Func{IServiceProvider, TikvNodeOptions})"/>

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using Entry = TiKvActors.Protocol.MetaMemberTable.Types.Member;
@@ -119,13 +118,7 @@ internal static class MemberTable
             : null;
     }
 
-    private static bool IsHostAndPort(string address)
-    {
-        var colon = address.LastIndexOf(':');
-        return colon > 0 && !address.AsSpan().ContainsAny(" /@\t")
-            && int.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
-            && port is > 0 and <= 65535;
-    }
+    private static bool IsHostAndPort(string address) => NetworkAddress.Split(address) is not null;
 
     /// <summary>Returns the voters that are not to be removed.</summary>
     private static IEnumerable<ulong> Staying(MetaMemberTable table, MemberView view) =>

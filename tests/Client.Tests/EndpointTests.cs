@@ -15,6 +15,20 @@ public class EndpointTests
     public void Endpoint_may_be_written_as_an_HTTP_address(string text) => Assert.Equal("a:1", Endpoint.Parse(text).ToString());
 
     [Theory]
+    [InlineData("fd00::1", "[fd00::1]:2379")]
+    [InlineData("::1", "[::1]:2379")]
+    [InlineData("[fd00::1:5]", "[fd00::1:5]:2379")]
+    [InlineData("fd00:0:0:0:0:0:1:5", "[fd00::1:5]:2379")]
+    [InlineData("fd00::1:2380", "[fd00::1]:2380")]
+    [InlineData("http://[FD00:0::1]:1", "[fd00::1]:1")]
+    [InlineData("Node-1", "node-1:2379")]
+    public void Endpoint_gets_the_form_in_which_nodes_know_it(string text, string expected) =>
+        Assert.Equal(expected, Endpoint.Parse(text).ToString());
+
+    [Theory]
+    [InlineData("[::1]:0")]
+    [InlineData("[::1:1")]
+    [InlineData("a:b:1")]
     [InlineData("https://a:1")]
     [InlineData("")]
     [InlineData(",")]

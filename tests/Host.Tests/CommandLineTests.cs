@@ -844,13 +844,23 @@ public class CommandLineTests(SharedPlayground cluster)
     }
 
     [Fact]
-    public async Task Server_does_not_start_with_an_unknown_host_name()
+    public async Task Server_does_not_start_with_a_malformed_host_name()
     {
         using var directory = new TemporaryDirectory();
-        var (exitCode, _, error) = await RunAsync(
-            "server", "--host", "nowhere.invalid", "--data", directory.File("data"), "--seed", "nowhere.invalid:2551");
-        Assert.Equal(1, exitCode);
-        Assert.StartsWith("tkv: Failed to bind to [Unspecified/nowhere.invalid:2551]: ", error, StringComparison.Ordinal);
+        var (exitCode, _, error) = await RunAsync("server", "--host", "localhost:2551", "--data", directory.File("data"));
+        Assert.Equal(2, exitCode);
+        Assert.Contains("\"localhost:2551\" is neither an IP address nor a valid name", error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Server_waits_for_an_unknown_host_name_until_it_is_stopped()
+    {
+        using var directory = new TemporaryDirectory();
+        await using var server = new TkvProcess($"server --host nowhere.invalid --data \"{directory.File("data")}\"");
+        await Eventually.TrueAsync(
+            () => server.Output.Contains("waiting: this node's name nowhere.invalid does not resolve yet", StringComparison.Ordinal),
+            () => server.Output);
+        Assert.Equal(0, await server.TerminateAsync());
     }
 
     [Fact]

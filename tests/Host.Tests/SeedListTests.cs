@@ -12,6 +12,8 @@ public class SeedListTests
     [InlineData("10.0.0.10:2551,10.0.0.9:2551", "1@10.0.0.9:2551 2@10.0.0.10:2551")]
     [InlineData("akka.tcp://tikv@b:1,a:1", "1@a:1 2@b:1")]
     [InlineData("localhost:2552,127.0.0.1:2551", "1@127.0.0.1:2551 2@127.0.0.1:2552")]
+    [InlineData("fd00::2:2551,[FD00:0::1]:2551", "1@[fd00::1]:2551 2@[fd00::2]:2551")]
+    [InlineData("B:1,a:1", "1@a:1 2@b:1")]
     [InlineData("7@a:1,3@b:1", "7@a:1 3@b:1")]
     public void Seeds_get_the_same_ids_in_any_order(string seeds, string members) => Assert.Equal(members, Number(seeds, "127.0.0.1"));
 
@@ -29,6 +31,7 @@ public class SeedListTests
     [Theory]
     [InlineData("1@a:1,b:1")]
     [InlineData("a")]
+    [InlineData("fd00::1")]
     [InlineData("0@a:1")]
     [InlineData("x@a:1")]
     [InlineData("a:65536")]

@@ -63,7 +63,8 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
     /// <returns>Why the change was refused; empty if it has started.</returns>
     public static string Change(Cluster cluster, ClusterChangeRequest request)
     {
-        if (cluster.State.Members.FirstOrDefault(m => HostAndPort(m.Address) == request.Address) is not { } member)
+        var address = NetworkAddress.Normalize(request.Address);
+        if (cluster.State.Members.FirstOrDefault(m => HostAndPort(m.Address) == address) is not { } member)
         {
             return $"{request.Address} is not a member of the cluster. The members known to {HostAndPort(cluster.SelfAddress)} are "
                 + $"[{string.Join(", ", cluster.State.Members.Select(m => HostAndPort(m.Address)))}]";

@@ -60,7 +60,7 @@ public static class WebServer
         else if (AddressOf(host) is { } address)
             builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, configure));
         else
-            throw new ConfigurationException($"{hostKey} = {host} is neither an IP address nor a name that resolves to an IPv4 address");
+            throw new ConfigurationException($"{hostKey} = {host} is neither an IP address nor a name that resolves to one");
     }
 
     /// <param name="portKey">The setting that names the port.</param>
@@ -86,13 +86,13 @@ public static class WebServer
     private static bool IsInUse(Exception? e) =>
         e is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse } || (e is not null && IsInUse(e.InnerException));
 
-    /// <returns>The first IPv4 address of a name, as the actor protocol uses it; null if there is none.</returns>
+    /// <returns>The first IPv4 address of a name, or else its first IPv6 address; null if there is none.</returns>
     private static IPAddress? AddressOf(string host)
     {
         try
         {
             return IPAddress.TryParse(host, out var address)
-                ? address : Dns.GetHostAddresses(host, AddressFamily.InterNetwork).FirstOrDefault();
+                ? address : Dns.GetHostAddresses(host).MinBy(a => a.AddressFamily != AddressFamily.InterNetwork);
         }
         catch (SocketException)
         {

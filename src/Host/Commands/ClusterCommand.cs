@@ -126,7 +126,7 @@ internal static class ClusterCommand
     private static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
     {
         var members = (await client.GetNodesAsync(cancellation)).Members.Select(m => m.Address).ToList();
-        return members.Find(m => m == given) ?? await HostNames.FindAsync(given, members, cancellation)
+        return members.Find(m => m == NetworkAddress.Normalize(given)) ?? await HostNames.FindAsync(given, members, cancellation)
             ?? throw new CommandException(
                 ExitCode.NotFound, $"{given} is not a member of the cluster; the members are {string.Join(", ", members)}");
     }

@@ -44,7 +44,8 @@ internal static class ServerCommand
         api.AcceptOnlyFromAmong("v2", "v1", "v1ttl");
         var host = new Option<string?>("--host")
         {
-            Description = "Name or address on which this node listens, and by which other nodes reach it (default: 127.0.0.1)",
+            Description = "Name, IPv4 or IPv6 address on which this node listens, and by which other nodes reach it; the node waits "
+                + "until a name resolves (default: 127.0.0.1)",
             HelpName = "HOST",
         };
         var advertiseHost = new Option<string?>("--advertise-host")

@@ -1,8 +1,8 @@
-using System.Globalization;
 using Akka.Configuration;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;
 
@@ -12,7 +12,7 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
 
-    public string Url => string.Create(CultureInfo.InvariantCulture, $"{(Tls is null ? "http" : "https")}://{Host}:{Port}");
+    public string Url => $"{(Tls is null ? "http" : "https")}://{NetworkAddress.Join(Host, Port)}";
 
     public static Config Reference() =>
         ConfigurationFactory.FromResource("TiKvActors.Host.reference.conf", typeof(ManagementSettings).Assembly);

@@ -43,11 +43,8 @@ internal static partial class SeedList
     private static MetaMember Parse(string seed, string host)
     {
         var at = seed.LastIndexOf('@');
-        var address = seed[(at + 1)..].TrimEnd('/');
-        var colon = address.LastIndexOf(':');
         ulong id = 0;
-        if (colon < 1 || !int.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
-            || port is 0 or > 65_535
+        if (NetworkAddress.Split(seed[(at + 1)..].TrimEnd('/')) is not var (name, port)
             || (at >= 0 && !seed.Contains("://", StringComparison.Ordinal)
                 && (!ulong.TryParse(seed.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out id) || id == 0)))
         {
@@ -55,9 +52,8 @@ internal static partial class SeedList
                 ExitCode.BadUsage, $"--seed {seed}: it must be host:port, id@host:port or akka.tcp://{TikvHost.SystemName}@host:port");
         }
 
-        var name = address[..colon];
         var isLoopback = name is Localhost or Loopback && host is Localhost or Loopback;
-        return new MetaMember { Id = id, Address = (isLoopback ? host : name) + address[colon..] };
+        return new MetaMember { Id = id, Address = NetworkAddress.Join(isLoopback ? host : name, port) };
     }
 
     /// <summary>Returns a key that sorts 10.0.0.9 before 10.0.0.10, and is the same for both names of the loopback address.</summary>

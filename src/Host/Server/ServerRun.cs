@@ -1,11 +1,13 @@
 using System.Diagnostics;
 using System.Globalization;
+using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Grpc;
 using TiKvActors.Grpc.Pages;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
+using TiKvActors.Protocol;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Host.Server;
@@ -25,6 +27,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     {
         var watch = Stopwatch.StartNew();
         var node = options.ToNode();
+        if (!await WaitForNamesAsync(node, cancellation))
+            return;
         await CheckNameAsync(node, cancellation);
         var management = options.Management(node);
         await using var host = await StartAsync(node);
@@ -50,6 +54,29 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
+    /// <summary>Waits until the names on which the node listens resolve. Only then is it known whether their ports need TLS.</summary>
+    /// <returns>False if the node was stopped meanwhile.</returns>
+    private async Task<bool> WaitForNamesAsync(TikvNodeOptions node, CancellationToken cancellation)
+    {
+        var given = node.Config ?? Config.Empty;
+        try
+        {
+            await NodeNames.WaitAsync(
+                [node.Host, given.GetString("tikv.grpc.host", ""), given.GetString("tikv.management.host", "")], Report, cancellation);
+            return true;
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            return false;
+        }
+    }
+
+    private void Report(string missing)
+    {
+        output.Message($"waiting: {missing}");
+        output.Flush();
+    }
+
     private static string Describe(GrpcNode? clients) => clients is null
         ? ""
         : $"; for clients PD {clients.Advertised.Pd}{(clients.StoreAddress is null ? "" : $", store {clients.Advertised.Store}")}";
@@ -68,7 +95,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     /// </summary>
     private static async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
     {
-        var self = string.Create(CultureInfo.InvariantCulture, $"{node.Host}:{node.PublicPort ?? node.Port}");
+        var self = NetworkAddress.Join(node.Host, node.PublicPort ?? node.Port);
         var seeds = node.Members.Select(m => m[(m.IndexOf('@', StringComparison.Ordinal) + 1)..]).ToList();
         if (!node.Roles.Contains(TikvRoles.Pd) || seeds.Contains(self) || node.Config?.GetString(PublicHostKey, "") is { Length: > 0 })
             return;
@@ -113,8 +140,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
 
             if (reported.Elapsed > _reportInterval)
             {
-                output.Message($"waiting: {now.Missing}");
-                output.Flush();
+                Report(now.Missing);
                 reported.Restart();
             }
 

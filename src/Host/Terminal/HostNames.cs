@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Terminal;
 
@@ -22,8 +23,7 @@ internal static class HostNames
         return found is [var only] ? only : null;
     }
 
-    private static (string Host, string Port) Split(string address) =>
-        address.LastIndexOf(':') is > 0 and var colon ? (address[..colon], address[(colon + 1)..]) : (address, "");
+    private static (string Host, int Port) Split(string address) => NetworkAddress.Split(address) ?? (address, 0);
 
     /// <returns>Empty if the name can't be resolved.</returns>
     private static async Task<IPAddress[]> ResolveAsync(string host, CancellationToken cancellation)
