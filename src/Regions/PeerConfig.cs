@@ -85,6 +85,9 @@ internal sealed record PeerConfig
     /// </summary>
     public TimeSpan MaxReadAhead { get; init; } = TimeSpan.FromSeconds(2);
 
+    /// <summary>How long an async or one-phase commit waits for a timestamp from PD before it falls back to two phases.</summary>
+    public TimeSpan TimestampWaitLimit { get; init; } = TimeSpan.FromMilliseconds(500);
+
     /// <summary>A pessimistic lock that has been in memory for one to two times this many ticks is replicated.</summary>
     public int LastingLockTicks { get; init; } = 300;
 

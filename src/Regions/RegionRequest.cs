@@ -194,6 +194,9 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// </summary>
     public abstract void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
+    /// <summary>True if the decision chooses a commit timestamp, for which <see cref="Conclude"/> needs to know earlier reads.</summary>
+    public virtual bool CommitsAboveReads => false;
+
     /// <summary>
     /// Returns what the request wants to do. Runs on the peer's thread, so that no other request gets between the decision and
     /// its proposal.

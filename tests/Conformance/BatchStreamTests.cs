@@ -76,6 +76,14 @@ public sealed class BatchStreamTests : IAsyncLifetime
         Assert.Equal(StatusCode.Unavailable, end.StatusCode);
     }
 
+    [Fact]
+    public async Task Stream_that_opens_after_its_actor_system_has_stopped_is_unavailable()
+    {
+        var store = _system.ActorOf(Props.Create(() => new Store()));
+        await _system.Terminate();
+        Assert.Equal(StatusCode.Unavailable, Assert.Throws<RpcException>(() => new BatchStream(_system, store)).StatusCode);
+    }
+
     private static BatchCommandsRequest Batch(int first, int count, IMessage request) => new()
     {
         RequestIds = { Enumerable.Range(first, count).Select(i => (ulong)i) },

@@ -102,7 +102,7 @@ public partial class WireFactsTests
         var type => type.ToString().ToLowerInvariant(),
     };
 
-    private static IEnumerable<string[]> Csv(string file) =>
+    internal static IEnumerable<string[]> Csv(string file) =>
         File.ReadLines(Path.Combine(Checkout.Root, "tests/Protocol.Tests/kvproto", file)).Skip(1)
             .Select(line => Cell().Matches(line).Select(m => m.Value.Trim('"')).ToArray());
 

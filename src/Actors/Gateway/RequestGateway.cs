@@ -144,7 +144,8 @@ internal sealed class RequestGateway : UntypedActor
         for (var i = 0; i < batch.RequestIds.Count; i++)
         {
             var responder = new BatchResponder(replies, batch.RequestIds[i]);
-            switch (i < batch.Requests.Count ? batch.Requests[i].Message() : null)
+            var command = i < batch.Requests.Count ? batch.Requests[i] : new BatchCommandsRequest.Types.Request();
+            switch (command.Message())
             {
                 case GetHealthFeedbackRequest:
                     responder.Respond(Health());
@@ -156,9 +157,7 @@ internal sealed class RequestGateway : UntypedActor
                     responder.Respond(new BatchCommandsEmptyResponse { TestId = empty.TestId });
                     break;
                 default:
-                    // This command belongs to a newer version of the protocol. Answer it with an empty response: every request id needs an
-                    // answer, and clients treat an empty one as an error of the request.
-                    replies.Add(batch.RequestIds[i], new BatchCommandsResponse.Types.Response());
+                    replies.Add(batch.RequestIds[i], UnsupportedCommands.Answer(command));
                     break;
             }
         }

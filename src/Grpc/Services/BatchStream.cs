@@ -17,6 +17,8 @@ internal sealed class BatchStream
     /// </summary>
     private const int MaxOpen = 4096;
 
+    private const string Stopped = "the store has stopped or is restarting";
+
     private readonly Channel<(BatchCommandsResponse Batch, int Bytes)> _answers =
         Channel.CreateUnbounded<(BatchCommandsResponse, int)>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
     private readonly SemaphoreSlim _room = new(0);
@@ -26,10 +28,19 @@ internal sealed class BatchStream
     private int _open;
     private int _unanswered;
 
+    /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
     public BatchStream(ActorSystem system, IActorRef kv)
     {
         _kv = kv;
-        _actor = system.ActorOf(Props.Create(() => new Actor(this)));
+        try
+        {
+            _actor = system.ActorOf(Props.Create(() => new Actor(this)));
+        }
+        catch (InvalidOperationException)
+        {
+            // This is how Akka refuses new actors once the system has begun to stop. It can't be asked beforehand.
+            throw RpcErrors.Unavailable(Stopped);
+        }
     }
 
     public async Task SubmitAsync(BatchCommandsRequest batch, CancellationToken cancellation)
@@ -104,6 +115,6 @@ internal sealed class BatchStream
 
         /// <summary>Completes the answers. This also runs when the actor system stops.</summary>
         protected override void PostStop() => stream._answers.Writer.TryComplete(
-            IsDone ? null : RpcErrors.Unavailable("the store has stopped or is restarting"));
+            IsDone ? null : RpcErrors.Unavailable(Stopped));
     }
 }

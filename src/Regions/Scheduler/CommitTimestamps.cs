@@ -7,8 +7,8 @@ namespace TiKvActors.Regions.Scheduler;
 /// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read. A later read at a
 /// higher timestamp waits until these commits are applied. All of this happens on the peer's thread, so that no read can slip in between.
 /// Reads that earlier leaders served are covered by a timestamp that PD issues after this peer has begun to lead. Until the peer has it,
-/// such transactions fall back to two-phase commit. They also do so after a read far ahead of PD's clock, which comes from a client with a
-/// wrong clock: the next leader's timestamp from PD might be below the commits that follow such a read.
+/// such transactions wait (<see cref="TimestampWaits"/>). They fall back to two-phase commit after a read far ahead of PD's clock, which
+/// comes from a client with a wrong clock: the next leader's timestamp from PD might be below the commits that follow such a read.
 /// </summary>
 internal sealed class CommitTimestamps(PeerConfig config)
 {

@@ -82,9 +82,10 @@ internal sealed partial class TxnScheduler
             WakeNext(wait.Key);
     }
 
-    /// <summary>Counts one tick. Requests whose time limit for a lock has passed stop waiting and are answered.</summary>
+    /// <summary>Counts one tick. Requests whose time limit for a lock or a timestamp has passed stop waiting.</summary>
     public void Tick(TimeSpan now)
     {
+        EndTimestampWaits(_timestampWaits.TakeExpired(now), now);
         if (_lockWaits.Count == 0)
         {
             _awaitingRetry.Clear();

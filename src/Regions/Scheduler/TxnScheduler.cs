@@ -34,6 +34,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private readonly OwnLocks _ownLocks = new();
     private readonly MemoryLocks _memoryLocks = new(config);
     private readonly CommitTimestamps _timestamps = new(config);
+    private readonly TimestampWaits _timestampWaits = new(config.TimestampWaitLimit);
     private readonly RegionSafePoint _safePoint = new();
     private TxnOutput? _output;
 
@@ -108,7 +109,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>Carries out what a request has decided. Called in answer to <see cref="PeerOutput.Decisions"/>.</summary>
-    public void Decided(LatchedRequest request, TimeSpan now)
+    public void Decided(LatchedRequest request, TimeSpan now) => Conclude(request, now, mayWait: true);
+
+    /// <param name="mayWait">Whether the request may wait for a timestamp from PD.</param>
+    private void Conclude(LatchedRequest request, TimeSpan now, bool mayWait)
     {
         if (!_latched.TryGetValue(request, out var state))
             return;
@@ -121,7 +125,12 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         EndWaitsOf(request.ReleasingStartTs, request.Keys);
         var highestReadTs = _timestamps.HighestReadTs(region.Term, now);
         if (highestReadTs is null)
+        {
             Out.WantsTimestamp = true;
+            if (mayWait && request.CommitsAboveReads && _timestampWaits.TryAdd(request, now))
+                return;
+        }
+
         switch (request.Conclude(highestReadTs))
         {
             case LatchedStep.Write { Mutations.Count: 0 }:
@@ -138,6 +147,12 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
                 region.Propose(request, FlashbackCommand(flashback.StartTs), state.Term);
                 break;
         }
+    }
+
+    private void EndTimestampWaits(IReadOnlyList<LatchedRequest> requests, TimeSpan now)
+    {
+        foreach (var request in requests)
+            Conclude(request, now, mayWait: false);
     }
 
     private static RaftCmdRequest FlashbackCommand(ulong flashbackStartTs) => new()
@@ -346,6 +361,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         }
 
         ForgetLockWaits();
+        _timestampWaits.TakeAll();
         return requests;
     }
 
@@ -381,7 +397,14 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public void TimestampIssued(ulong term, ulong timestamp, TimeSpan now)
     {
         if (region.IsLeader && region.Term == term)
+        {
             _timestamps.Issued(term, timestamp, now);
+            EndTimestampWaits(_timestampWaits.TakeAll(), now);
+        }
+        else if (!_timestampWaits.IsEmpty)
+        {
+            Out.WantsTimestamp = true;
+        }
     }
 
     /// <inheritdoc cref="CommitTimestamps.Resolve"/>

@@ -62,6 +62,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         region.IsInFlashback && region.FlashbackStartTs == startTs ? null
             : RegionState.CheckFlashback(region, region.IsInFlashback ? 0 : RegionState.FlashbackFlag);
 
+    public override bool CommitsAboveReads => _decision is TxnDecision.CommitAboveReads;
+
     public override LatchedStep Conclude(ulong? highestReadTs)
     {
         var decision = _decision is TxnDecision.CommitAboveReads timed ? timed.ChooseCommitTs(highestReadTs) : _decision;

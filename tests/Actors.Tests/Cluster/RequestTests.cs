@@ -1,3 +1,4 @@
+using System.Text;
 using System.Threading.Channels;
 using Akka.Actor;
 using Google.Protobuf;
@@ -175,6 +176,8 @@ public sealed class RequestTests(ThreeNodes shared)
                 0 => BatchCommandsCases.ToRequest(new BatchCommandsEmptyRequest { TestId = id }),
                 // A request type that this program does not know.
                 5 => new BatchCommandsRequest.Types.Request(),
+                // Field 22, a request for the coprocessor.
+                7 => BatchCommandsRequest.Types.Request.Parser.ParseFrom([0xB2, 0x01, 0x00]),
                 _ => BatchCommandsCases.ToRequest(
                     new RawPutRequest { Context = context, Key = Key($"b{id}"), Value = ByteString.CopyFromUtf8("1") }),
             });
@@ -195,6 +198,8 @@ public sealed class RequestTests(ThreeNodes shared)
                     Assert.Equal(response.RequestIds[i], response.Responses[i].Empty.TestId);
                 else if (response.RequestIds[i] % 10 == 5)
                     Assert.Null(response.Responses[i].Message());
+                else if (response.RequestIds[i] % 10 == 7)
+                    Assert.Contains("Coprocessor is not supported", response.Responses[i].ToByteString().ToString(Encoding.Latin1));
                 else
                     Assert.Null(response.Responses[i].RawPut.RegionError);
             }

@@ -61,7 +61,6 @@ public sealed class TransactionTests(ThreeNodes shared)
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
         Assert.Null(await client.SnapshotAt(now + (ulong)TimestampLayout.Compose(3_600_000, 0)).GetAsync("a"u8.ToArray()));
-        // Commit several times, because the first transactions after an election fall back to two phases anyway.
         for (byte i = 0; i < 20; i++)
         {
             await client.RunAsync(transaction => transaction.PutAsync("a"u8.ToArray(), new[] { i }));
@@ -70,21 +69,17 @@ public sealed class TransactionTests(ThreeNodes shared)
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
+    public async Task First_transaction_of_a_new_cluster_commits_in_one_phase()
+    {
+        await using var cluster = await UseOwnClusterAsync();
+        Assert.NotEqual(0ul, (await PrewriteAsync(await TimestampAsync(), r => r.TryOnePc = true, Put("a", "0"))).OnePcCommitTs);
+    }
+
+    [Fact]
     public async Task One_phase_commit_gets_a_timestamp_above_every_read()
     {
-        // The first transactions fall back to two phases, because the new leader does not know yet at which timestamps the region was
-        // read before.
-        await Eventually.TrueAsync(
-            async () =>
-            {
-                var start = await TimestampAsync();
-                var tried = await PrewriteAsync(start, r => r.TryOnePc = true, Put("a", "0"));
-                Assert.Empty(tried.Errors);
-                if (tried.OnePcCommitTs == 0)
-                    await CommitAsync(start, await TimestampAsync(), "a");
-                return tried.OnePcCommitTs != 0;
-            },
-            "a transaction commits in one phase");
+        Assert.NotEqual(0ul, (await PrewriteAsync(await TimestampAsync(), r => r.TryOnePc = true, Put("a", "0"))).OnePcCommitTs);
         for (var i = 1; i <= 50; i++)
         {
             var start = await TimestampAsync();

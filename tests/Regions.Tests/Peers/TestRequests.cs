@@ -194,6 +194,10 @@ internal sealed class TestObserver(Context context, ulong readTs) : TestDecision
 {
     public override ulong ReadTs => readTs;
 
+    public bool IsFastCommit { get; init; }
+
+    public override bool CommitsAboveReads => IsFastCommit;
+
     public ulong? HighestReadTs { get; private set; }
 
     public override void Decide(MemoryStore store, Region region)
