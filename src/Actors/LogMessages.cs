@@ -1,5 +1,6 @@
 using Akka.Event;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors;
 
@@ -17,6 +18,19 @@ internal static class LogMessages
 
     public static void EnginesClosing(this ILoggingAdapter log, string directory, string reason) =>
         log.Error("TKA103 Closing the storage engines in {Directory} after a failure: {Reason}", directory, reason);
+
+    public static void BudgetChosen(this ILoggingAdapter log, TikvSettings settings) => log.Info(
+        "TKA174 This node plans with {MemoryMiB} MiB of memory: {BlockCacheMiB} MiB for the block cache, and {HeapMiB} MiB of heap with "
+            + "{RequestsMiB} MiB for requests and {ResponsesMiB} MiB for responses",
+        settings.Budget.MemoryBytes >> 20, settings.Storage.BlockCacheBytes >> 20, settings.Budget.HeapBytes >> 20,
+        settings.Gateway.MaxRequestsBytes >> 20, settings.Gateway.MaxResponsesBytes >> 20);
+
+    public static void ConnectionsRefused(this ILoggingAdapter log, long limit) => log.Warning(
+        "TKA175 Refusing new connections, to keep file descriptors free for the storage engines (limit {Limit}). {Remedy}",
+        limit, FileDescriptors.Remedy);
+
+    public static void HeapNearlyFull(this ILoggingAdapter log, string reason) =>
+        log.Warning("TKA176 Refusing requests until memory is free: {Reason}", reason);
 
     public static void StoreRegistered(this ILoggingAdapter log, ulong storeId, ulong clusterId, string address) =>
         log.Info("TKA104 Store {StoreId} is registered in cluster {ClusterId} with the address {Address}", storeId, clusterId, address);

@@ -18,6 +18,7 @@ using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors;
 
@@ -40,6 +41,9 @@ public sealed partial record TikvSettings
     public required APIVersion? ApiVersion { get; init; }
 
     public required StorageSettings Storage { get; init; }
+
+    /// <summary>The node's memory and file descriptors.</summary>
+    public ResourceBudget Budget { get; private init; } = null!;
 
     internal PdSettings Pd { get; private init; } = null!;
 
@@ -85,6 +89,7 @@ public sealed partial record TikvSettings
         var region = config.GetConfig("region");
         var tick = Positive(store, "tick-interval");
         var meta = ReadMeta(system);
+        var budget = ResourceBudget.From(system);
         if (pd.ReadBoolean("enabled") && meta.Members.Count == 0)
             throw new ArgumentException(
                 "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member");
@@ -100,7 +105,8 @@ public sealed partial record TikvSettings
             PdEndpoint = NetworkAddress.Normalize(pd.GetString("endpoint")),
             InitialStores = Count(pd, "initial-stores"),
             ApiVersion = apiVersion,
-            Storage = StorageSettings.From(system),
+            Storage = StorageSettings.From(system, budget),
+            Budget = budget,
             Pd = new PdSettings(
                 new PdConfig(Count(pd, "initial-stores"), apiVersion, (uint)Count(pd, "id-window"))
                 {
@@ -148,17 +154,20 @@ public sealed partial record TikvSettings
                     : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
                 Positive(config, "disk.check-interval")),
             Link = new LinkSettings(Bytes(config, "link.batch-size"), Count(config, "link.max-waiting")),
-            Peer = ReadPeer(region, raft, tick),
+            Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = new SnapshotSettings(
                 Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), ReadSnapshotRate(config)),
             Gateway = new GatewaySettings(
                 Count(config, "gateway.max-requests"),
-                Bytes(config, "gateway.max-requests-size"),
+                SizeOrAuto(config, "gateway.max-requests-size", budget.RequestBytes),
                 Count(config, "gateway.max-routed-requests"),
                 Bytes(config, "gateway.batch-response-size"),
                 Bytes(config, "gateway.max-response-size"),
                 Positive(config, "gateway.default-deadline"),
-                Positive(config, "gateway.attempt-timeout")),
+                Positive(config, "gateway.attempt-timeout"))
+            {
+                MaxResponsesBytes = SizeOrAuto(config, "gateway.max-responses-size", budget.ResponseBytes),
+            },
             Meta = meta,
         };
     }
@@ -368,6 +377,11 @@ public sealed partial record TikvSettings
             ? (int)bytes
             : throw Invalid(key, config.GetString(key), "a positive size below 2 GiB");
 
+    private static long SizeOrAuto(Config config, string key, long auto) =>
+        config.IsAuto(key) ? auto
+        : config.ReadByteSize(key) is { } bytes and > 0 ? bytes
+        : throw Invalid(key, config.GetString(key), "auto, or a positive size");
+
     private static int NotNegativeBytes(Config config, string key) =>
         config.ReadByteSize(key) is { } bytes and >= 0 and <= int.MaxValue
             ? (int)bytes
@@ -398,5 +412,9 @@ internal sealed record ShardingSettings(
     TimeSpan LeaderTimeout, TimeSpan RetryInterval, TimeSpan MoveTimeout, int MaxMoving, TimeSpan PassivateIdleAfter);
 
 internal sealed record GatewaySettings(
-    int MaxRequests, int MaxRequestsBytes, int MaxRoutedRequests, int BatchResponseBytes,
-    int MaxResponseBytes, TimeSpan DefaultDeadline, TimeSpan AttemptTimeout);
+    int MaxRequests, long MaxRequestsBytes, int MaxRoutedRequests, int BatchResponseBytes,
+    int MaxResponseBytes, TimeSpan DefaultDeadline, TimeSpan AttemptTimeout)
+{
+    /// <summary>The limit of all responses that are being built or sent.</summary>
+    public long MaxResponsesBytes { get; init; }
+}

@@ -4,6 +4,7 @@ using TiKvActors.Actors;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc;
 
@@ -46,6 +47,9 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
         var actorHost = system.GetString($"{Tcp}.hostname", "") is { Length: > 0 } name ? name : IPAddress.Any.ToString();
         var publicHost = system.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } publicName ? publicName : actorHost;
         var host = config.GetString("host");
+        var receiving = config.IsAuto("max-receiving-size")
+            ? ResourceBudget.From(system).ReceivingBytes
+            : Positive("max-receiving-size", config.ReadByteSize("max-receiving-size") ?? 0);
         return new GrpcNodeSettings(
             config.ReadBoolean("enabled"),
             config.ReadInt("pd-port"),
@@ -54,7 +58,8 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
             (uint)Bytes("max-response-size"),
             new GrpcSettings(host.Length > 0 ? host : actorHost, 0)
             {
-                MaxReceiveBytes = Bytes("max-receive-size"),
+                MaxReceiveBytes = (int)Math.Min(Bytes("max-receive-size"), receiving),
+                ReceiveMemory = new MemoryQuota(receiving),
                 MaxStreamsPerConnection = (int)Positive("max-streams-per-connection", config.ReadInt("max-streams-per-connection")),
                 CompressesResponses = config.ReadBoolean("compress-responses"),
                 KeepAliveTime = Time("keep-alive-time"),

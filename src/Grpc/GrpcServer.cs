@@ -8,6 +8,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Grpc.Web;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc;
 
@@ -45,7 +46,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         string hostKey,
         string portKey)
     {
-        var builder = WebServer.NewBuilder();
+        var builder = WebServer.NewBuilder(ConnectionKind.Client);
         builder.Logging.AddProvider(new ErrorLog(report)).SetMinimumLevel(LogLevel.Error)
             // A health check that fails only says that the node doesn't serve yet: that is no error.
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
@@ -55,6 +56,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         builder.Listen(settings.Host, settings.Port, hostKey, portKey, options => configure(endpoint = options));
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
+        web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
         foreach (var service in services)
             web.MapGrpcService(service.Define(web.Lifetime.ApplicationStopping));
         web.MapGrpcHealthChecksService();

@@ -1,4 +1,5 @@
 using TiKvActors.Grpc.Web;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc;
 
@@ -7,6 +8,9 @@ public sealed record GrpcSettings(string Host, int Port)
 {
     /// <summary>The longest request in bytes, before it is inflated and after.</summary>
     public int MaxReceiveBytes { get; init; } = int.MaxValue;
+
+    /// <summary>The memory for requests that have partly arrived. The ports of a node share it.</summary>
+    public MemoryQuota ReceiveMemory { get; init; } = new(long.MaxValue);
 
     public int MaxStreamsPerConnection { get; init; } = 1024;
 

@@ -29,15 +29,19 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
     /// </summary>
     public string CatchingUp { get; init; } = "";
 
+    /// <summary>Failures and shortages that keep the node from serving, such as a lack of memory or of file descriptors.</summary>
+    public IReadOnlyList<string> Outages { get; init; } = [];
+
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>True if the node can be used.</summary>
-    public bool IsReady => StorageOpen && MemberUp && PdKnown && Accepted && CatchingUp.Length == 0;
+    public bool IsReady => StorageOpen && MemberUp && PdKnown && Accepted && Outages.Count == 0 && CatchingUp.Length == 0;
 
     /// <summary>Describes what is missing; empty if the node is ready.</summary>
     public string Missing => string.Join(", ", ((string?[])
     [
         StorageOpen ? null : "the store is not open",
+        .. Outages,
         MemberUp ? null
             : Obstacle.Length > 0 ? $"not a member of the cluster: {Obstacle}"
             : "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
@@ -67,6 +71,7 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
         var now = new NodeReadiness(isOpen, isUp, pd is not null, tikv.IsAccepted)
         {
             Refusals = tikv.Refusals,
+            Outages = NodeOutages.Of(tikv),
             Obstacle = tikv.Membership?.Obstacle ?? "",
         };
         if (!now.IsReady)
@@ -74,7 +79,10 @@ public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown
         now = now with { CatchingUp = await tikv.CatchingUpAsync().ConfigureAwait(false) };
         var status = await AskPdAsync<GetStoreStatusResponse>(
             system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
-        return now with { Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? []] };
+        return now with
+        {
+            Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? [], .. NodeOutages.Warnings()],
+        };
     }
 
     /// <returns>Null if PD does not respond, or returns an error.</returns>

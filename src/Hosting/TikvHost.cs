@@ -48,8 +48,8 @@ public sealed class TikvHost : IAsyncDisposable
     /// system has shut down by itself, for example because an administrator made the node leave the cluster.
     /// </summary>
     /// <exception cref="StorageException">
-    /// The store's files are damaged, the store was removed from its cluster, or the directory belongs to another cluster.
-    /// The node stays stopped.
+    /// The store's files are damaged, the store was removed from its cluster, the directory belongs to another cluster, or
+    /// the process must be restarted (<see cref="TikvExtension.Broken"/>). The node stays stopped.
     /// </exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
@@ -232,7 +232,8 @@ public sealed class TikvHost : IAsyncDisposable
         var restart = tikv.Membership?.RestartNeeded ?? Never<RestartReason>();
         var refused = tikv.Membership?.Refused ?? Never<string>();
         var stop = Task.Delay(Timeout.Infinite, _stop.Token);
-        var first = await Task.WhenAny(stop, tikv.Damaged, tikv.Removed, refused, restart, system.WhenTerminated).ConfigureAwait(false);
+        var first = await Task.WhenAny(stop, tikv.Damaged, tikv.Removed, tikv.Broken, refused, restart, system.WhenTerminated)
+            .ConfigureAwait(false);
         if (restart.IsCompletedSuccessfully && first != stop)
             return await restart.ConfigureAwait(false);
         tikv.HandsOver = _handsOver;

@@ -14,6 +14,12 @@ public static class ConfigReads
     public static long? ReadByteSize(this Config config, string key) =>
         Read(config, key, "a size, such as 16 MiB", c => c.GetByteSize(key));
 
+    /// <summary>Returns whether a setting says <c>auto</c>: the node derives its value from the resources that it has.</summary>
+    public static bool IsAuto(this Config config, string key) => config.GetString(key) == "auto";
+
+    /// <exception cref="FormatException">The value is not a number.</exception>
+    public static double ReadDouble(this Config config, string key) => Read(config, key, "a number", c => c.GetDouble(key));
+
     /// <exception cref="FormatException">The value is not a whole number.</exception>
     public static int ReadInt(this Config config, string key) => Read(config, key, "a whole number", c => c.GetInt(key));
 

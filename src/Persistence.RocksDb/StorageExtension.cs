@@ -1,17 +1,8 @@
 using Akka.Actor;
-using Akka.Actor.Setup;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Persistence.RocksDb;
-
-/// <summary>The storage options that an actor system gets when it is created.</summary>
-public sealed class StorageSetup : Setup
-{
-    /// <summary>The block cache that all stores of the process share. Null if each store has its own.</summary>
-    public SharedBlockCache? BlockCache { get; init; }
-}
 
 /// <summary>A persisted event with its sequence number.</summary>
 public readonly record struct JournalEvent(long SequenceNr, object Event);
@@ -28,14 +19,10 @@ public sealed class StorageExtension : IExtension
     private StorageExtension(ExtendedActorSystem system)
     {
         _system = system;
-        BlockCache = system.Settings.Setup.Get<StorageSetup>() is { HasValue: true } setup ? setup.Value.BlockCache : null;
         // Start Akka's scheduler now. It starts on the thread pool when it is first used, and blocks its callers until it runs. Many
         // recovering actors would block all threads of the pool, and so delay that start by half a minute.
         system.Scheduler.Advanced.ScheduleOnce(TimeSpan.Zero, static () => { });
     }
-
-    /// <summary>The block cache that all stores of the process share, from <see cref="StorageSetup"/>; null if there is none.</summary>
-    public SharedBlockCache? BlockCache { get; }
 
     /// <exception cref="StorageException">No engines are attached: the store has not started, or is restarting.</exception>
     public StoreEngines Engines => _engines

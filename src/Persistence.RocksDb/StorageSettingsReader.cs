@@ -1,5 +1,6 @@
 using Akka.Configuration;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Persistence.RocksDb;
 
@@ -10,14 +11,19 @@ public static class StorageSettingsReader
     {
         /// <param name="config">The configuration of an actor system; missing settings come from reference.conf.</param>
         /// <exception cref="ArgumentException">A value is out of range; the message names the setting and the value.</exception>
-        public static StorageSettings From(Config config)
+        public static StorageSettings From(Config config) => StorageSettings.From(config, ResourceBudget.From(config));
+
+        /// <param name="config">The configuration of an actor system; missing settings come from reference.conf.</param>
+        /// <param name="budget">The values of settings that say <c>auto</c>.</param>
+        /// <exception cref="ArgumentException">A value is out of range; the message names the setting and the value.</exception>
+        public static StorageSettings From(Config config, ResourceBudget budget)
         {
             var storage = config.WithFallback(StorageHocon.Reference()).GetConfig("tikv.storage");
             return new StorageSettings
             {
-                BlockCacheBytes = Bytes(storage, "block-cache-size", 1 << 20),
-                Data = Engine(storage.GetConfig("data"), "data"),
-                Raft = Engine(storage.GetConfig("raft"), "raft"),
+                BlockCacheBytes = storage.IsAuto("block-cache-size") ? budget.BlockCacheBytes : Bytes(storage, "block-cache-size", 1 << 20),
+                Data = Engine(storage.GetConfig("data"), "data", budget.WriteBufferBytes, budget.OpenDataFiles),
+                Raft = Engine(storage.GetConfig("raft"), "raft", budget.WriteBufferBytes, budget.OpenJournalFiles),
                 JournalWriteTimeout = Positive(storage, "journal.write-timeout"),
                 DataWriteTimeout = Positive(storage, "data.write-timeout"),
                 ReplayChunkEvents = Count(storage, "journal.replay-chunk-events"),
@@ -27,14 +33,14 @@ public static class StorageSettingsReader
         }
     }
 
-    private static EngineSettings Engine(Config engine, string name) => new()
+    private static EngineSettings Engine(Config engine, string name, long autoBufferBytes, int autoOpenFiles) => new()
     {
-        WriteBufferBytes = Bytes(engine, "write-buffer-size", 64 << 10),
+        WriteBufferBytes = engine.IsAuto("write-buffer-size") ? autoBufferBytes : Bytes(engine, "write-buffer-size", 64 << 10),
         MaxWriteBuffers = Count(engine, "max-write-buffers"),
         MaxWalBytes = Bytes(engine, "max-wal-size", 1 << 20),
         MaxBackgroundCompactions = Count(engine, "max-background-compactions"),
         MaxBackgroundFlushes = Count(engine, "max-background-flushes"),
-        MaxOpenFiles = FileCount(engine, name),
+        MaxOpenFiles = engine.IsAuto("max-open-files") ? autoOpenFiles : FileCount(engine, name),
         BloomBitsPerKey = Count(engine, "bloom-bits-per-key"),
     };
 
@@ -44,8 +50,8 @@ public static class StorageSettingsReader
 
     private static int FileCount(Config engine, string name)
     {
-        var files = engine.GetInt("max-open-files");
-        return files is -1 or > 0 ? files : throw Invalid($"{name}.max-open-files", files, "-1 or positive");
+        var files = engine.ReadInt("max-open-files");
+        return files is -1 or > 0 ? files : throw Invalid($"{name}.max-open-files", files, "auto, -1 or positive");
     }
 
     private static int Count(Config config, string key)

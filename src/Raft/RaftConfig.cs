@@ -53,6 +53,9 @@ public sealed record RaftConfig
     /// <summary>Bytes of entries that are durable and handed out for application but still held in memory for slow followers.</summary>
     public long MaxCachedLogBytes { get; init; } = 8L << 20;
 
+    /// <summary>A second limit for the same entries, which depends on the other groups of the store; null if there is none.</summary>
+    public CachedLogShare? CachedLogShare { get; init; }
+
     /// <summary>Bytes of committed entries in one <see cref="Ready"/>, and in all that are handed out and not yet applied.</summary>
     public long MaxApplyingBytes { get; init; } = 8L << 20;
 

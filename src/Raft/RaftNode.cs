@@ -449,8 +449,11 @@ public sealed partial class RaftNode
             _applyingBytes -= _applying.Dequeue().Bytes;
     }
 
-    private void Evict() =>
-        _log.Evict(LastIndexOfAllFollowers(), _config.MaxCachedLogBytes, _config.MaxCachedLogBytes + _config.MaxPendingBytes);
+    private void Evict()
+    {
+        var forFollowers = Math.Min(_config.MaxCachedLogBytes, _config.CachedLogShare?.Bytes ?? long.MaxValue);
+        _log.Evict(LastIndexOfAllFollowers(), forFollowers, forFollowers + _config.MaxPendingBytes);
+    }
 
     /// <summary>Returns the last index that all followers of this peer are known to have. Only a leader has followers.</summary>
     private ulong LastIndexOfAllFollowers()

@@ -2,8 +2,12 @@ using Google.Protobuf;
 
 namespace TiKvActors.Regions;
 
-/// <summary>Sends the response to one request. Called only once, on any thread.</summary>
+/// <summary>Sends the response to one request. <see cref="Respond"/> is called only once, on any thread.</summary>
 internal interface IResponder
 {
     void Respond(IMessage response);
+
+    /// <summary>Reserves more memory for the response, before <see cref="Respond"/>. It is released when the response has left.</summary>
+    /// <returns>False if the node has no memory to spare.</returns>
+    bool TryReserve(long bytes) => true;
 }

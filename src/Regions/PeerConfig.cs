@@ -1,5 +1,6 @@
 using TiKvActors.Raft;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Regions;
 

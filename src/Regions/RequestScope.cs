@@ -17,8 +17,40 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
     /// <summary>The estimated size of a pair in a response, in addition to its key and value.</summary>
     public const int PairOverheadBytes = 16;
 
+    /// <summary>A response may use this much memory without reserving it, so small reads are never refused.</summary>
+    private const int UnreservedBytes = 4 << 10;
+
+    /// <summary>The memory of the objects that hold a row, in addition to its key and value.</summary>
+    private const int RowObjectBytes = 192;
+
+    private const int MaxReservationStepBytes = 64 << 10;
+
+    private static readonly TimeSpan _memoryBackoff = TimeSpan.FromMilliseconds(100);
+
+    private long _usedBytes;
+    private long _allowedBytes = UnreservedBytes;
+    private bool _isMemoryShort;
+
     /// <summary>The size and the number of rows of the response; 0 until it is sent.</summary>
     public (int Bytes, int Rows) Sent { get; private set; }
+
+    /// <summary>Reserves memory for one more row in the response of a read.</summary>
+    /// <returns>
+    /// False if the node has no memory to spare. The read should then stop and respond: <see cref="Respond"/> sends
+    /// <c>server_is_busy</c> in place of the incomplete response.
+    /// </returns>
+    public bool TryReserveRow(int bytes)
+    {
+        _usedBytes += bytes + RowObjectBytes;
+        if (_usedBytes > _allowedBytes && !_isMemoryShort)
+        {
+            var more = Math.Max(_usedBytes - _allowedBytes, Math.Min(_allowedBytes, MaxReservationStepBytes));
+            _isMemoryShort = !Responder.TryReserve(more);
+            _allowedBytes += more;
+        }
+
+        return !_isMemoryShort;
+    }
 
     /// <summary>
     /// Sends the response. If it is too large for the caller, an error that says so is sent instead, because Akka's remoting would drop
@@ -27,6 +59,16 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
     public void Respond(IMessage response)
     {
         var bytes = response.CalculateSize();
+        if (_isMemoryShort || (response is RawGetResponse or GetResponse && !TryReserveRow(bytes)))
+        {
+            var refusal = (IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty);
+            refusal.RegionError = RegionErrors.ServerIsBusy(
+                "this node has no memory for the response (tikv.gateway.max-responses-size): retry, or request fewer keys at a time",
+                _memoryBackoff);
+            Responder.Respond(refusal);
+            return;
+        }
+
         if (bytes - PairOverheadBytes <= MaxResponseBytes)
         {
             Sent = (bytes, response is IPairsResponse pairs ? pairs.Rows.Count : 1);

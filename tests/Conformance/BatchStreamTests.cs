@@ -1,9 +1,11 @@
 using Akka.Actor;
 using Google.Protobuf;
 using Grpc.Core;
+using TiKvActors.Actors.Gateway;
 using TiKvActors.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Conformance;
 
@@ -16,6 +18,7 @@ public sealed class BatchStreamTests : IAsyncLifetime
     private const int ValueBytes = 1 << 20;
 
     private readonly ActorSystem _system = ActorSystem.Create("streams");
+    private readonly MemoryQuota _memory = new(long.MaxValue);
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -25,13 +28,14 @@ public sealed class BatchStreamTests : IAsyncLifetime
     public async Task Unread_answers_are_bounded_in_bytes_and_none_is_lost()
     {
         const int Gets = 300;
-        var stream = new BatchStream(_system, _system.ActorOf(Props.Create(() => new Store())));
+        var stream = new BatchStream(_system, _system.ActorOf(Props.Create(() => new Store())), new MemoryAccount(_memory));
         await stream.SubmitAsync(Batch(0, Gets, new RawGetRequest()), CancellationToken.None);
         await stream.SubmitAsync(Batch(Gets, Gets, new RawPutRequest()), CancellationToken.None);
         await Eventually.TrueAsync(() => stream.IsAnswered, "everything is answered");
         await Eventually.TrueAsync(() => !stream.HasRoom, "answers do not hold up requests");
         var more = stream.SubmitAsync(Batch(2 * Gets, 1, new RawPutRequest()), CancellationToken.None);
         Assert.False(more.IsCompleted);
+        Assert.InRange(_memory.Bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes);
 
         var (taken, bytes) = (new Dictionary<ulong, BatchCommandsResponse.Types.Response>(), 0L);
         var taking = stream.TakeAllAsync(
@@ -45,6 +49,7 @@ public sealed class BatchStreamTests : IAsyncLifetime
         await more;
         stream.End();
         await taking;
+        Assert.Equal(0, _memory.Bytes);
         Assert.Equal(Enumerable.Range(0, (2 * Gets) + 1).Select(i => (ulong)i), taken.Keys.Order());
         Assert.InRange(bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes + ValueBytes);
         Assert.All(taken.Values.Where(r => r.RawGet is { Value.IsEmpty: true }), r => Assert.NotNull(r.RawGet.RegionError.ServerIsBusy));
@@ -57,7 +62,7 @@ public sealed class BatchStreamTests : IAsyncLifetime
     public async Task Stream_ends_when_its_store_stops(bool withItsSystem)
     {
         var store = _system.ActorOf(Props.Create(() => new Store()));
-        var stream = new BatchStream(_system, store);
+        var stream = new BatchStream(_system, store, new MemoryAccount(_memory));
         var taken = new TaskCompletionSource();
         var taking = stream.TakeAllAsync(
             _ =>
@@ -81,7 +86,8 @@ public sealed class BatchStreamTests : IAsyncLifetime
     {
         var store = _system.ActorOf(Props.Create(() => new Store()));
         await _system.Terminate();
-        Assert.Equal(StatusCode.Unavailable, Assert.Throws<RpcException>(() => new BatchStream(_system, store)).StatusCode);
+        var refusal = Assert.Throws<RpcException>(() => new BatchStream(_system, store, new MemoryAccount(_memory)));
+        Assert.Equal(StatusCode.Unavailable, refusal.StatusCode);
     }
 
     private static BatchCommandsRequest Batch(int first, int count, IMessage request) => new()
@@ -95,17 +101,19 @@ public sealed class BatchStreamTests : IAsyncLifetime
     {
         protected override void OnReceive(object message)
         {
-            var batch = (BatchCommandsRequest)message;
+            var (request, memory) = (MeteredRequest)message;
+            var batch = (BatchCommandsRequest)request;
             for (var i = 0; i < batch.RequestIds.Count; i++)
             {
                 IMessage response = batch.Requests[i].RawGet is null
                     ? new RawPutResponse()
                     : new RawGetResponse { Value = UnsafeByteOperations.UnsafeWrap(new byte[ValueBytes]) };
-                Sender.Tell(new BatchCommandsResponse
+                var answer = new BatchCommandsResponse
                 {
                     RequestIds = { batch.RequestIds[i] },
                     Responses = { BatchCommandsCases.ToResponse(response) },
-                });
+                };
+                Sender.Tell(new MeteredResponses(answer, response is RawGetResponse && memory.TryTake(ValueBytes) ? ValueBytes : 0));
             }
         }
     }

@@ -19,9 +19,11 @@ public class ManagementTests
     [
         "dotnet_process_memory_working_set_bytes gauge",
         "tikv_gateway_requests gauge",
+        "tikv_gateway_response_bytes gauge",
         "tikv_journal_batches_total counter",
         "tikv_journal_events_total counter",
         "tikv_journal_syncs_total counter",
+        "tikv_process_refused_connections_total counter",
         "tikv_store_acknowledged_writes_total counter",
         "tikv_store_collected_records_total counter",
         "tikv_store_disk_full gauge",

@@ -4,12 +4,15 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Engines;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Storage.Tests;
 
 public sealed class StoreEnginesTests : IDisposable
 {
+    private static readonly ResourceBudget _ample = new(MemoryBytes: 8L << 30, HeapBytes: 4L << 30, TableFiles: 8192);
+
     private readonly TestStore _store = new(open: false);
 
     public void Dispose() => _store.Dispose();
@@ -234,8 +237,8 @@ public sealed class StoreEnginesTests : IDisposable
     }
 
     [Fact]
-    public void Settings_of_reference_conf_are_the_defaults_of_the_code() =>
-        Assert.Equal(StorageSettings.Default, StorageSettings.From(StorageHocon.Reference()));
+    public void Settings_of_reference_conf_are_the_defaults_of_the_code() => Assert.Equal(
+        StorageSettings.Default with { BlockCacheBytes = 1 << 30 }, StorageSettings.From(StorageHocon.Reference(), _ample));
 
     [Fact]
     public void Settings_out_of_range_are_refused_by_name()
@@ -246,7 +249,7 @@ public sealed class StoreEnginesTests : IDisposable
         Assert.Contains("replay-chunk-events = 0", Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message);
         config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 4 MiB");
         Assert.Equal(4 << 20, StorageSettings.From(config).Data.WriteBufferBytes);
-        Assert.Equal(StorageSettings.Default.Raft, StorageSettings.From(config).Raft);
+        Assert.Equal(StorageSettings.Default.Raft, StorageSettings.From(config, _ample).Raft);
     }
 
     private static StoreIdent Ident() => new() { ClusterId = 77, StoreId = 3, ApiVersion = APIVersion.V2 };

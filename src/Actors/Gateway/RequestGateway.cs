@@ -9,6 +9,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Transactions;
 
 namespace TiKvActors.Actors.Gateway;
@@ -32,6 +33,9 @@ internal sealed class RequestGateway : UntypedActor
     private readonly RequestFactory _factory;
     private readonly Admission _admission;
     private readonly Admission _routed;
+
+    /// <summary>The account for senders that don't release the memory of their responses themselves.</summary>
+    private readonly MemoryAccount _responses;
     private readonly RegionLog _events = new(Context.GetLogger());
     private readonly Dictionary<IActorRef, BatchReplies> _replies = [];
 
@@ -49,6 +53,7 @@ internal sealed class RequestGateway : UntypedActor
         _factory = new RequestFactory(node.Clock, node.PdTime);
         _admission = node.Requests;
         _routed = node.RoutedRequests;
+        _responses = new MemoryAccount(node.ResponseMemory);
         _firstWrites = new FirstWrites(Self, settings.Gateway, settings.Peer.BusyBackoff);
         _pd = Context.ActorSelection(NodePaths.Pd(Context.System, settings.PdEndpoint));
     }
@@ -66,15 +71,24 @@ internal sealed class RequestGateway : UntypedActor
     {
         SendToPeers();
         _node.Gateway = null;
+        _responses.Dispose();
         Context.System.EventStream.Unsubscribe(Self);
     }
 
     protected override void OnReceive(object message)
     {
+        if (message is MeteredRequest metered)
+            Handle(metered.Request, new ResponseMemory(metered.Memory, IsMetered: true));
+        else
+            Handle(message, new ResponseMemory(_responses, IsMetered: false));
+    }
+
+    private void Handle(object message, ResponseMemory memory)
+    {
         switch (message)
         {
             case BatchCommandsRequest batch:
-                OnBatch(batch);
+                OnBatch(batch, memory);
                 break;
             case BatchReplies replies:
                 replies.Flush(_settings.Gateway.BatchResponseBytes);
@@ -97,11 +111,11 @@ internal sealed class RequestGateway : UntypedActor
                 });
                 break;
             case IRegionRequest request:
-                Accept(request, new DirectResponder(Sender));
+                Accept(request, new DirectResponder(Sender, memory));
                 ScheduleSendToPeers();
                 break;
             case RoutedPart part:
-                Accept(part.Request, new DirectResponder(Sender), isAdmitted: true);
+                Accept(part.Request, new DirectResponder(Sender, memory), isAdmitted: true);
                 ScheduleSendToPeers();
                 break;
             case MailboxDrained:
@@ -136,10 +150,10 @@ internal sealed class RequestGateway : UntypedActor
         }
     }
 
-    private void OnBatch(BatchCommandsRequest batch)
+    private void OnBatch(BatchCommandsRequest batch, ResponseMemory memory)
     {
         if (!_replies.TryGetValue(Sender, out var replies))
-            _replies.Add(Sender, replies = new BatchReplies(Sender, Self));
+            _replies.Add(Sender, replies = new BatchReplies(Sender, Self, memory));
         replies.Outstanding += batch.RequestIds.Count;
         for (var i = 0; i < batch.RequestIds.Count; i++)
         {
@@ -183,6 +197,12 @@ internal sealed class RequestGateway : UntypedActor
 
         if (!isAdmitted)
         {
+            if (HeapWatch.OfProcess.IsNearlyFull())
+            {
+                responder.Respond(Busy(message, HeapWatch.OfProcess.Description));
+                return;
+            }
+
             var bytes = message.CalculateSize();
             if (!_admission.TryEnter(bytes))
             {
@@ -300,7 +320,7 @@ internal sealed class RequestGateway : UntypedActor
             return;
         }
 
-        router.RouteAsync(message, scope.MaxResponseBytes).PipeTo(
+        router.RouteAsync(message, scope.MaxResponseBytes, scope.TryReserveRow).PipeTo(
             Self,
             success: response => new Routed(scope, response),
             failure: e => new Routed(

@@ -28,8 +28,16 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     }
 
     /// <param name="Context">The context of the request. Each part gets a copy of it.</param>
-    private sealed record RoutedCall(Call Call, RegionRouter Regions, Context Context)
+    private sealed record RoutedCall(Call Call, RegionRouter Regions, Context Context, Func<int, bool>? TryReserveRow)
     {
+        /// <summary>Reserves memory for a row that is kept until all parts have been answered.</summary>
+        /// <exception cref="RegionCallException">The node has no memory to spare.</exception>
+        public void ReserveRow(int bytes)
+        {
+            if (TryReserveRow?.Invoke(bytes) == false)
+                throw new RegionCallException(RegionErrors.ServerIsBusy("no memory for the response", ActorTransport.RetryAfter));
+        }
+
         public IRegionRequest WithContext(IRegionRequest part, int? maxResponseBytes = null)
         {
             part.Context = Context.Clone();
@@ -40,7 +48,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     }
 
     /// <param name="maxResponseBytes">The maximum size of the response that the caller accepts.</param>
-    public async Task<IMessage> RouteAsync(IRegionRequest request, int maxResponseBytes)
+    /// <param name="tryReserveRow">See <see cref="RequestScope.TryReserveRow"/>. Null if memory is not limited.</param>
+    public async Task<IMessage> RouteAsync(IRegionRequest request, int maxResponseBytes, Func<int, bool>? tryReserveRow = null)
     {
         var asked = request.Context?.MaxExecutionDurationMs ?? 0;
         var call = new Call(
@@ -54,7 +63,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         context.ReplicaRead = context.StaleRead = false;
         try
         {
-            return await RouteAsync(new RoutedCall(call, regions, context), request, maxResponseBytes);
+            return await RouteAsync(new RoutedCall(call, regions, context, tryReserveRow), request, maxResponseBytes);
         }
         catch (PartRefusedException e)
         {
@@ -132,6 +141,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 break;
             }
 
+            foreach (var row in page.Rows)
+                call.ReserveRow(row.CalculateSize());
             result.Rows.AddRange(page.Rows);
             if (!page.ResumeKey.IsEmpty)
             {
@@ -186,7 +197,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         await SendByRegionAsync<IPairsResponse>(call, keys, share => build(share.Select(i => i.RequestKey)), part =>
         {
             foreach (var pair in part.Rows)
-                pairs.Add(pair);
+                call.ReserveRow(pairs.Add(pair));
         });
         return result;
     }

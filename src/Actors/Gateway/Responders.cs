@@ -1,21 +1,69 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Gateway;
 
-/// <summary>Responds to a request that did not come in a batch.</summary>
-internal sealed class DirectResponder(IActorRef sender) : IResponder
+/// <summary>The account in which the responses for one sender reserve their memory.</summary>
+/// <param name="IsMetered">
+/// True if the sender releases the memory (<see cref="MeteredRequest"/>). Otherwise it is released when the response is sent.
+/// </param>
+internal readonly record struct ResponseMemory(MemoryAccount Account, bool IsMetered);
+
+/// <summary>Reserves the memory of one response.</summary>
+internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
 {
-    public void Respond(IMessage response) => sender.Tell(response);
+    private const int LargeBytes = 1 << 20;
+
+    /// <summary>The fraction of the quota that large responses may fill. The rest keeps them from starving small ones.</summary>
+    private const double ForLargeResponses = 0.75;
+
+    protected ResponseMemory Memory => memory;
+
+    protected long ReservedBytes { get; private set; }
+
+    public abstract void Respond(IMessage response);
+
+    public bool TryReserve(long bytes)
+    {
+        if (HeapWatch.OfProcess.IsNearlyFull()
+            || !memory.Account.TryTake(bytes, ReservedBytes + bytes > LargeBytes ? ForLargeResponses : 1))
+            return false;
+        ReservedBytes += bytes;
+        return true;
+    }
+
+    protected void Release()
+    {
+        memory.Account.Release(ReservedBytes);
+        ReservedBytes = 0;
+    }
+}
+
+/// <summary>Responds to a request that did not come in a batch.</summary>
+internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) : ReservingResponder(memory)
+{
+    public override void Respond(IMessage response)
+    {
+        if (!Memory.IsMetered || response is IRegionResponse { RegionError: not null })
+            Release();
+        sender.Tell(response);
+    }
 }
 
 /// <summary>Responds to one request of a batch.</summary>
-internal sealed class BatchResponder(BatchReplies replies, ulong requestId) : IResponder
+internal sealed class BatchResponder(BatchReplies replies, ulong requestId) : ReservingResponder(replies.Memory)
 {
-    public void Respond(IMessage response) => replies.Add(requestId, BatchCommandsCases.ToResponse(response));
+    public override void Respond(IMessage response)
+    {
+        if (response is IRegionResponse { RegionError: not null })
+            Release();
+        replies.Add(requestId, BatchCommandsCases.ToResponse(response), ReservedBytes);
+    }
 }
 
 /// <summary>Releases the request's place in an <see cref="Admission"/> when the request is answered.</summary>
@@ -26,25 +74,29 @@ internal sealed class AdmittedResponder(IResponder inner, Admission admission, i
         admission.Leave(bytes);
         inner.Respond(response);
     }
+
+    public bool TryReserve(long responseBytes) => inner.TryReserve(responseBytes);
 }
 
 /// <summary>
 /// Collects the responses for one sender of batches. A response is sent as soon as it is ready, together with all others that are ready at
 /// that time. The gateway is notified once, and again only after it has taken all responses.
 /// </summary>
-internal sealed class BatchReplies(IActorRef sender, IActorRef gateway)
+internal sealed class BatchReplies(IActorRef sender, IActorRef gateway, ResponseMemory memory)
 {
-    private readonly ConcurrentQueue<(ulong RequestId, BatchCommandsResponse.Types.Response Response)> _ready = new();
+    private readonly ConcurrentQueue<(ulong RequestId, BatchCommandsResponse.Types.Response Response, long ReservedBytes)> _ready = new();
     private int _announced;
 
     public IActorRef Sender => sender;
 
+    public ResponseMemory Memory => memory;
+
     /// <summary>The number of requests without a response. Only the gateway may use it.</summary>
     public int Outstanding { get; set; }
 
-    public void Add(ulong requestId, BatchCommandsResponse.Types.Response response)
+    public void Add(ulong requestId, BatchCommandsResponse.Types.Response response, long reservedBytes = 0)
     {
-        _ready.Enqueue((requestId, response));
+        _ready.Enqueue((requestId, response, reservedBytes));
         if (Interlocked.Exchange(ref _announced, 1) == 0)
             gateway.Tell(this);
     }
@@ -57,17 +109,20 @@ internal sealed class BatchReplies(IActorRef sender, IActorRef gateway)
         while (!_ready.IsEmpty)
         {
             var batch = new BatchCommandsResponse();
-            var bytes = 0;
+            var (bytes, reserved) = (0, 0L);
             while (bytes < maxBytes && _ready.TryDequeue(out var next))
             {
                 bytes += next.Response.CalculateSize() + 16;
+                reserved += next.ReservedBytes;
                 batch.RequestIds.Add(next.RequestId);
                 batch.Responses.Add(next.Response);
                 Outstanding--;
             }
 
+            if (!memory.IsMetered)
+                memory.Account.Release(reserved);
             if (batch.RequestIds.Count > 0)
-                sender.Tell(batch);
+                sender.Tell(memory.IsMetered ? new MeteredResponses(batch, reserved) : batch);
         }
     }
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Nodes;
 
@@ -18,6 +19,10 @@ internal sealed class NodeMetrics : IDisposable
             "tikv.store.disk_full", "1 if the store refuses writes because its disk is almost full, else 0",
             () => tikv.Disk.Full is null ? 0 : 1);
         Gauge("tikv.gateway.requests", "Requests in progress on this node", () => tikv.Node?.Requests.InFlight ?? 0);
+        Gauge("tikv.gateway.response_bytes", "Memory of the responses that are being built or sent", () => tikv.ResponseMemory.Bytes);
+        Counter(
+            "tikv.process.refused_connections", "Connections that the process refused because file descriptors were short",
+            () => FileDescriptors.RefusedConnections);
         Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () => tikv.Counters.AcknowledgedWrites);
         Counter(
             "tikv.store.collected_records", "Old versions removed from regions that this store leads",

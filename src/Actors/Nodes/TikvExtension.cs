@@ -11,6 +11,7 @@ using TiKvActors.Regions.Snapshots;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Journal;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Nodes;
@@ -42,6 +43,7 @@ public sealed class TikvExtension : IExtension
     private readonly Lock _gate = new();
     private readonly ActorSystem _system;
     private StoreEngines? _open;
+    private SharedBlockCache? _blockCache;
     private bool _terminated;
     private bool _hasBeenOpen;
     private volatile StoreEngines? _serving;
@@ -59,6 +61,10 @@ public sealed class TikvExtension : IExtension
         if (Settings is { DataDirectory.Length: 0, PdEnabled: true })
             throw new ArgumentException(
                 "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group");
+        if (FileDescriptors.Limit is var limit and < FileDescriptors.MinLimit)
+            throw new ArgumentException(
+                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)");
+        ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
         var metrics = new NodeMetrics(this);
         system.RegisterOnTermination(metrics.Dispose);
         system.RegisterOnTermination(OnTerminated);
@@ -137,6 +143,17 @@ public sealed class TikvExtension : IExtension
     /// system ends.
     /// </summary>
     public Task<string> Removed => _removed.Task;
+
+    /// <summary>
+    /// Completes with the reason when the process must be restarted, because .NET could not load code while no file descriptor was free.
+    /// </summary>
+    public Task<string> Broken { get; } = LoadFailures.First;
+
+    /// <summary>The memory of the responses that are being built or sent (tikv.gateway.max-responses-size).</summary>
+    public MemoryQuota ResponseMemory { get; }
+
+    /// <summary>The failure after which the engines are closed; null if they are open, or have not failed.</summary>
+    internal string? WhyClosed { get; set; }
 
     internal NodeState? Node { get; set; }
 
@@ -260,7 +277,8 @@ public sealed class TikvExtension : IExtension
             var engines = StoreEngines.Open(Settings.DataDirectory, new StoreEnginesOptions
             {
                 Settings = Settings.Storage,
-                BlockCache = storage.BlockCache,
+                // Reopened engines keep their cache. An abandoned one would hold its memory until its finalizer has run.
+                BlockCache = _blockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
                 FailPoints = FailPoints,
                 // Only nodes that may run PD are configured with the API mode; other nodes learn it from PD.
                 Expected = new ExpectedIdentity(ApiVersion: Settings.PdEnabled ? Settings.ApiVersion : null),

@@ -75,6 +75,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         if (_extension.Membership is not null)
             Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
         _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
+        _log.BudgetChosen(_settings);
+        Context.ActorOf(ResourceLog.Props(), "resources");
         StartPd();
         Context.ActorOf(MembersProxy.Props(_settings.Meta), "members");
         if (_extension.KeepsData)
@@ -145,6 +147,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             case JobFailed failed:
                 if (!DiskErrors.IsDamage(failed.Cause))
                     _log.NodeOpenFailed(_settings.DataDirectory, failed.Cause);
+                _extension.WhyClosed = failed.Cause.Message;
                 _extension.ReportStartFailure(failed.Cause);
                 OpenLater(failed.Cause);
                 break;
@@ -183,6 +186,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         {
             Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
             RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
+            ResponseMemory = _extension.ResponseMemory,
             ReportRemoval = _extension.ReportRemoval,
             Identity = group?.Identity,
             FindMemberAt = address => group?.MemberAt(address),
@@ -202,6 +206,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             Start(Store.Props(_settings, node, _extension.Address, _extension.Clients), "store");
         Start(RequestGateway.Props(_settings, node), "kv");
         _extension.Node = node;
+        _extension.WhyClosed = null;
         _extension.Engines = opened.Engines;
     }
 
@@ -243,6 +248,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private void StopParts(string why)
     {
         _log.EnginesClosing(_settings.DataDirectory, why);
+        _extension.WhyClosed = why;
         _extension.Engines = null;
         _extension.Node = null;
         Become(Stopping);

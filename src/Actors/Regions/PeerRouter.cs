@@ -12,6 +12,14 @@ internal sealed class PeerRouter
     /// <summary>The peers that wait for a tick. Hibernating peers are not among them, so a tick costs nothing for those.</summary>
     private readonly ConcurrentDictionary<IActorRef, PeerTicks> _ticking = new();
 
+    private readonly ConcurrentDictionary<ulong, byte> _hasFailed = new();
+
+    /// <summary>The number of peers that serve.</summary>
+    public int Serving => _peers.Count;
+
+    /// <summary>The number of peers that have failed and don't serve again yet.</summary>
+    public int Failed => _hasFailed.Keys.Count(regionId => !_peers.ContainsKey(regionId));
+
     public IReadOnlyCollection<KeyValuePair<ulong, IActorRef>> Peers => _peers.ToArray();
 
     /// <summary>The peers that need the last tick of the store. Each is returned once.</summary>
@@ -27,6 +35,11 @@ internal sealed class PeerRouter
         _peers.TryRemove(KeyValuePair.Create(regionId, peer));
         StopTicks(peer);
     }
+
+    public void NoteFailure(ulong regionId) => _hasFailed[regionId] = 0;
+
+    /// <summary>Called when the region's peer has left the store for good.</summary>
+    public void ForgetFailure(ulong regionId) => _hasFailed.TryRemove(regionId, out _);
 
     public void StartTicks(IActorRef peer, PeerTicks ticks) => _ticking[peer] = ticks;
 

@@ -4,6 +4,7 @@ using TiKvActors.Actors.Regions;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Stores;
@@ -40,6 +41,9 @@ internal sealed class NodeState(
 
     /// <summary>Counts those of them that came without a region, so that the gateway has to route them.</summary>
     public required Admission RoutedRequests { get; init; }
+
+    /// <summary>The memory of the responses that are being built or sent.</summary>
+    public required MemoryQuota ResponseMemory { get; init; }
 
     /// <summary>Reports, once, that the store has been removed from the cluster. Called on any thread.</summary>
     public required Action<string> ReportRemoval { get; init; }

@@ -5,6 +5,7 @@ using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Snapshots;
@@ -27,6 +28,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
     private readonly HashSet<string> _refusedSenders = [];
+    private readonly CachedLogShare _cachedLog;
 
     protected readonly TikvSettings _settings;
     protected readonly NodeState _node;
@@ -59,6 +61,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         _settings = settings;
         _node = node;
         _actorName = actorName;
+        _cachedLog = new CachedLogShare(settings.Budget.CachedLogBytes);
         // Peers of a region, and members of the meta group, send several messages within an election timeout.
         _senders = new KnownSenders(2 * settings.Peer.Raft.ElectionTimeout);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
@@ -116,7 +119,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ClusterId = clusterId,
             ApiVersion = mode,
             Settings = _settings,
-            PeerConfig = PeerConfig with { StoreId = storeId },
+            PeerConfig = PeerConfig with { StoreId = storeId, Raft = PeerConfig.Raft with { CachedLogShare = _cachedLog } },
             Engines = engines,
             Snapshots = _node.Snapshots,
             Storage = StorageExtension.Get(Context.System),
@@ -211,6 +214,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 return true;
             case StoreMessage.PeerDestroyed destroyed:
                 _peers.Destroyed(destroyed.RegionId, destroyed.PeerId, destroyed.Region);
+                _services.Router.ForgetFailure(destroyed.RegionId);
                 OnHandedOver(destroyed.RegionId);
                 return true;
             case ReplicaSurveys.Start:
@@ -258,6 +262,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         var now = _services.Clock.Now;
         _hibernated.Tick(now);
+        _cachedLog.DivideAmong(_services.Counters.Leaders);
         if (_isTickUnderWay || !_services.Ticks.Advance(now))
             return;
         foreach (var peer in _services.Router.PeersToTick)
@@ -404,6 +409,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             $"reading the state of region {regionId}", () => PeerStates.ReadFailedPeer(engine, storeId, regionId, known)));
     }
 
-    void IStoreHost<IActorRef>.RestartLater(PeerStart start, TimeSpan backoff) =>
+    void IStoreHost<IActorRef>.RestartLater(PeerStart start, TimeSpan backoff)
+    {
+        _services.Router.NoteFailure(start.RegionId);
         Timers.StartSingleTimer($"restart-{start.RegionId}", new RestartPeer(start), backoff);
+    }
 }

@@ -1,7 +1,9 @@
 using System.Threading.Channels;
 using Akka.Actor;
 using Grpc.Core;
+using TiKvActors.Actors.Gateway;
 using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc.Services;
 
@@ -19,19 +21,21 @@ internal sealed class BatchStream
 
     private const string Stopped = "the store has stopped or is restarting";
 
-    private readonly Channel<(BatchCommandsResponse Batch, int Bytes)> _answers =
-        Channel.CreateUnbounded<(BatchCommandsResponse, int)>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
+    private readonly Channel<(MeteredResponses Responses, int Bytes)> _answers =
+        Channel.CreateUnbounded<(MeteredResponses, int)>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
     private readonly SemaphoreSlim _room = new(0);
     private readonly ResponseBacklog _backlog = new();
+    private readonly MemoryAccount _memory;
     private readonly IActorRef _kv;
     private readonly IActorRef _actor;
     private int _open;
     private int _unanswered;
 
+    /// <param name="memory">The account of the answers. The caller disposes it, which releases those that were never taken.</param>
     /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
-    public BatchStream(ActorSystem system, IActorRef kv)
+    public BatchStream(ActorSystem system, IActorRef kv, MemoryAccount memory)
     {
-        _kv = kv;
+        (_kv, _memory) = (kv, memory);
         try
         {
             _actor = system.ActorOf(Props.Create(() => new Actor(this)));
@@ -49,7 +53,7 @@ internal sealed class BatchStream
             await _room.WaitAsync(cancellation);
         Interlocked.Add(ref _open, batch.RequestIds.Count);
         Interlocked.Add(ref _unanswered, batch.RequestIds.Count);
-        _kv.Tell(batch, _actor);
+        _kv.Tell(new MeteredRequest(batch, _memory), _actor);
     }
 
     /// <summary>
@@ -61,9 +65,10 @@ internal sealed class BatchStream
     /// <exception cref="RpcException">UNAVAILABLE: the gateway has stopped. Clients then open another stream.</exception>
     public async Task TakeAllAsync(Func<BatchCommandsResponse, Task> send, CancellationToken cancellation)
     {
-        await foreach (var (batch, bytes) in _answers.Reader.ReadAllAsync(cancellation))
+        await foreach (var ((batch, reserved), bytes) in _answers.Reader.ReadAllAsync(cancellation))
         {
             await send(batch);
+            _memory.Release(reserved);
             _backlog.Remove(bytes);
             Interlocked.Add(ref _open, -batch.RequestIds.Count);
             if (HasRoom && _room.CurrentCount == 0)
@@ -76,6 +81,19 @@ internal sealed class BatchStream
 
     /// <summary>Whether all submitted requests are answered, even if the client has not taken the answers.</summary>
     internal bool IsAnswered => Volatile.Read(ref _unanswered) == 0;
+
+    private void Enqueue(MeteredResponses responses)
+    {
+        var bytes = _backlog.Add(responses.Batch, out var areReadsRefused);
+        if (areReadsRefused)
+        {
+            _memory.Release(responses.ReservedBytes);
+            responses = responses with { ReservedBytes = 0 };
+        }
+
+        _answers.Writer.TryWrite((responses, bytes));
+        Interlocked.Add(ref _unanswered, -responses.Batch.RequestIds.Count);
+    }
 
     private sealed class Ended
     {
@@ -94,9 +112,8 @@ internal sealed class BatchStream
         {
             switch (message)
             {
-                case BatchCommandsResponse batch:
-                    stream._answers.Writer.TryWrite((batch, stream._backlog.Add(batch)));
-                    Interlocked.Add(ref stream._unanswered, -batch.RequestIds.Count);
+                case MeteredResponses responses:
+                    stream.Enqueue(responses);
                     break;
                 case Ended:
                     _isEnded = true;

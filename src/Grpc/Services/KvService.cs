@@ -1,8 +1,10 @@
 using Google.Protobuf;
 using Grpc.Core;
+using TiKvActors.Actors.Gateway;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc.Services;
 
@@ -141,7 +143,7 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
         IAsyncStreamReader<BatchCommandsRequest> requestStream, IServerStreamWriter<BatchCommandsResponse> responseStream,
         ServerCallContext context)
     {
-        var stream = new BatchStream(actors.System, actors.Kv);
+        var stream = new BatchStream(actors.System, actors.Kv, MemoryOf(context));
         try
         {
             await Duplex.RunAsync(
@@ -161,9 +163,18 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
     {
         var time = CallTime.Of(context);
         Prepare(request, time.Left);
-        var response = await NodeActors.AskAsync<TResponse>(actors.Kv, request, time).ConfigureAwait(false);
+        var metered = new MeteredRequest(request, MemoryOf(context));
+        var response = await NodeActors.AskAsync<TResponse>(actors.Kv, metered, time).ConfigureAwait(false);
         Inspect(response);
         return response;
+    }
+
+    /// <summary>Opens an account for the memory of a call's responses. It is closed when the last byte of the call has left.</summary>
+    private MemoryAccount MemoryOf(ServerCallContext context)
+    {
+        var memory = new MemoryAccount(actors.Node.ResponseMemory);
+        context.GetHttpContext().Response.RegisterForDispose(memory);
+        return memory;
     }
 
     /// <summary>Passes a request to the store itself, not to a region.</summary>

@@ -1,5 +1,4 @@
 using Akka.Actor;
-using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol.Pdpb;
@@ -66,7 +65,7 @@ internal sealed class NodeActors(Func<ActorSystem> system)
     }
 
     /// <exception cref="RpcException">DEADLINE_EXCEEDED: the actor does not answer.</exception>
-    public static async Task<T> AskAsync<T>(ICanTell actor, IMessage request, CallTime time)
+    public static async Task<T> AskAsync<T>(ICanTell actor, object request, CallTime time)
     {
         try
         {

@@ -24,10 +24,11 @@ internal sealed class ResponseBacklog
     public bool IsLarge => Volatile.Read(ref _bytes) >= LargeBytes;
 
     /// <returns>The number of bytes that the batch takes, for <see cref="Remove"/>.</returns>
-    public int Add(BatchCommandsResponse batch)
+    public int Add(BatchCommandsResponse batch, out bool areReadsRefused)
     {
         var bytes = batch.CalculateSize();
-        if (Volatile.Read(ref _bytes) is var waiting and > 0 && waiting + bytes > MaxBytes)
+        areReadsRefused = Volatile.Read(ref _bytes) is var waiting and > 0 && waiting + bytes > MaxBytes;
+        if (areReadsRefused)
         {
             for (var i = 0; i < batch.Responses.Count; i++)
                 batch.Responses[i] = Refused(batch.Responses[i]);

@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc.Web;
 
@@ -17,10 +18,12 @@ namespace TiKvActors.Grpc.Web;
 /// </summary>
 public static class WebServer
 {
-    public static WebApplicationBuilder NewBuilder()
+    /// <param name="kind">Decides how soon the port refuses connections when file descriptors are short.</param>
+    public static WebApplicationBuilder NewBuilder(ConnectionKind kind)
     {
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
+        ConnectionLimit.Add(builder.Services, kind);
         builder.Services.AddSingleton<IHostLifetime, NoLifetime>();
         return builder;
     }

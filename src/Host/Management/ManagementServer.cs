@@ -10,6 +10,7 @@ using TiKvActors.Grpc.Pages;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Host.Management;
 
@@ -26,7 +27,7 @@ internal sealed class ManagementServer : IAsyncDisposable
     /// <exception cref="IOException">The port cannot be used.</exception>
     public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings)
     {
-        var builder = WebServer.NewBuilder();
+        var builder = WebServer.NewBuilder(ConnectionKind.Management);
         builder.Services.AddRoutingCore();
         var configure = settings.Tls is { } tls
             ? WebServer.WithTls(tls, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };

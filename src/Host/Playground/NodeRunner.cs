@@ -1,6 +1,5 @@
 using TiKvActors.Host.Terminal;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Host.Playground;
 
@@ -43,8 +42,7 @@ internal sealed class NodeRunner
     public NodeRunner(int number, string root, PlaygroundOptions options, Output output)
     {
         _output = output;
-        var cache = new SharedBlockCache(StorageSettings.Default.BlockCacheBytes);
-        _node = new PlaygroundNode(number, root, options, cache, output.Alert);
+        _node = new PlaygroundNode(number, root, options, output.Alert);
     }
 
     /// <exception cref="StorageException">The store cannot be opened, or its files were later found to be damaged.</exception>

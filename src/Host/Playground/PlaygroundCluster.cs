@@ -4,8 +4,6 @@ using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
-using TiKvActors.Storage;
-using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Host.Playground;
@@ -75,13 +73,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
 
     private string Root => _options.DataDirectory ?? _temporary!.FullName;
 
-    private IEnumerable<IPlaygroundNode> NodesInThisProcess()
-    {
-        var blockCache = new SharedBlockCache(StorageSettings.Default.BlockCacheBytes);
-        return Enumerable.Range(1, _options.Stores)
-            .Select(n => new PlaygroundNode(n, Root, _options, blockCache, _output.Alert))
-            .ToList();
-    }
+    private IEnumerable<IPlaygroundNode> NodesInThisProcess() =>
+        Enumerable.Range(1, _options.Stores).Select(n => new PlaygroundNode(n, Root, _options, _output.Alert)).ToList();
 
     private IEnumerable<IPlaygroundNode> NodesInProcesses()
     {

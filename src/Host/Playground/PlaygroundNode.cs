@@ -5,19 +5,16 @@ using TiKvActors.Grpc.Pages;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
-using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Host.Playground;
 
 /// <summary>Runs one store of a playground as an actor system in this process.</summary>
 /// <param name="messages">Receives the reason when the actor system restarts or the store is down. Called on any thread.</param>
-internal sealed class PlaygroundNode(
-    int number, string root, PlaygroundOptions options, SharedBlockCache blockCache, Action<string> messages) : IPlaygroundNode
+internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions options, Action<string> messages) : IPlaygroundNode
 {
     private static readonly TimeSpan _transferTimeout = TimeSpan.FromSeconds(5);
 
@@ -50,9 +47,7 @@ internal sealed class PlaygroundNode(
             return;
         try
         {
-            _host = await TikvHost.StartAsync(
-                Node().ToConfig(), TikvHost.SystemName, new StorageSetup { BlockCache = blockCache },
-                new StatusPagesSetup(MetricsPage.Map));
+            _host = await TikvHost.StartAsync(Node().ToConfig(), TikvHost.SystemName, new StatusPagesSetup(MetricsPage.Map));
         }
         catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
         {
@@ -155,7 +150,8 @@ internal sealed class PlaygroundNode(
         InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
         ServesClients = options.HasGrpc ? null : false,
         ClientPortOffset = options.PortOffset + number - 1,
-        Config = options.ReadSettings().WithFallback(_overrides),
+        Config = options.ReadSettings().WithFallback(_overrides).WithFallback(ConfigurationFactory.ParseString(
+            string.Create(CultureInfo.InvariantCulture, $"tikv.resources.share = {1.0 / options.Stores}"))),
     };
 
     // Log only what needs attention, because the user works in this terminal.

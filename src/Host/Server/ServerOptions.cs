@@ -75,7 +75,8 @@ internal sealed record ServerOptions
             ServesClients = HasGrpc ? null : false,
             ClientPortOffset = PortOffset,
             AdvertisedHost = AdvertisedHost,
-            Config = config,
+            // The process runs nothing but this node.
+            Config = config.WithFallback(ConfigurationFactory.ParseString("tikv.resources.share = 1")),
         };
     }
 

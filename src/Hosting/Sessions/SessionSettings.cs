@@ -1,5 +1,6 @@
 using Akka.Configuration;
 using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Hosting.Sessions;
 
@@ -35,7 +36,9 @@ internal sealed record SessionSettings
         {
             MaxSessions = (int)Positive("max-sessions", txn.ReadInt("max-sessions")),
             MaxSessionBytes = Positive("max-session-size", txn.ReadByteSize("max-session-size")),
-            MaxSessionsBytes = Positive("max-sessions-size", txn.ReadByteSize("max-sessions-size")),
+            MaxSessionsBytes = txn.IsAuto("max-sessions-size")
+                ? ResourceBudget.From(system).SessionBytes
+                : Positive("max-sessions-size", txn.ReadByteSize("max-sessions-size")),
             MaxWaiting = (int)Positive("max-waiting", txn.ReadInt("max-waiting")),
             MaxResponseBytes = (int)Positive("max-response-size", txn.ReadByteSize("max-response-size")),
             OwnerLease = Time("owner-lease", zero: false),

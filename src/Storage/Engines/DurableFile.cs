@@ -61,10 +61,10 @@ internal static partial class DurableFile
             return;
         var descriptor = Open(path, readOnly);
         if (descriptor < 0)
-            throw new IOException($"cannot open directory {path}: error {Marshal.GetLastPInvokeError()}");
+            throw new IOException($"cannot open directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
         using var handle = new SafeFileHandle(descriptor, ownsHandle: true);
         if (FSync(descriptor) != 0)
-            throw new IOException($"cannot sync directory {path}: error {Marshal.GetLastPInvokeError()}");
+            throw new IOException($"cannot sync directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
     /// <summary>Syncs a file. Calls fsync directly, because FileStream.Flush(flushToDisk: true) doesn't report disk errors.</summary>
@@ -72,7 +72,7 @@ internal static partial class DurableFile
     {
         file.Flush(flushToDisk: OperatingSystem.IsWindows());
         if (!OperatingSystem.IsWindows() && FSync((int)file.SafeFileHandle.DangerousGetHandle()) != 0)
-            throw new IOException($"cannot sync {file.Name}: error {Marshal.GetLastPInvokeError()}");
+            throw new IOException($"cannot sync {file.Name}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]

@@ -29,6 +29,8 @@ internal static class EngineOptions
         .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
         .SetMaxBackgroundFlushes(settings.MaxBackgroundFlushes)
         .SetMaxOpenFiles(settings.MaxOpenFiles)
+        // RocksDB rounds the limit up for each shard. With its 64 shards, it would keep far more files open than a low limit allows.
+        .SetTableCacheNumShardbits(settings.MaxOpenFiles is > 0 and < 1024 ? 2 : 6)
         .SetMaxTotalWalSize((ulong)settings.MaxWalBytes)
         .SetBytesPerSync(BytesPerSync)
         .SetKeepLogFileNum(4)

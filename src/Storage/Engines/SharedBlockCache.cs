@@ -2,7 +2,7 @@ using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
-/// <summary>The cache for blocks read from table files, shared by all stores of a process.</summary>
+/// <summary>The cache for blocks read from table files, shared by both engines of a store.</summary>
 public sealed class SharedBlockCache(long capacityBytes)
 {
     public long CapacityBytes { get; } = capacityBytes;

@@ -13,7 +13,7 @@ public sealed record StoreEnginesOptions
 {
     public StorageSettings Settings { get; init; } = StorageSettings.Default;
 
-    /// <summary>The block cache that all stores of the process share. Null creates one for this store alone.</summary>
+    /// <summary>A block cache that outlives the engines. Null creates a new one.</summary>
     public SharedBlockCache? BlockCache { get; init; }
 
     public ExpectedIdentity Expected { get; init; } = new();

@@ -1,4 +1,5 @@
 using RocksDbSharp;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Storage.Stores;
 
@@ -43,6 +44,8 @@ public static class DiskErrors
     /// <returns>Null if the exception is not a disk error, or is already translated.</returns>
     private static StorageException? Translate(string place, Exception e) => e switch
     {
+        RocksDbException or IOException when FileDescriptors.IsCauseOf(e) => new StorageException(
+            $"{place} cannot be opened: too many open files (limit {FileDescriptors.Limit}). {FileDescriptors.Remedy}", e),
         RocksDbException or IOException when IsFull(e) => DiskSpace.Exhausted(place, FreeBytes(place), e),
         RocksDbException when IsDamage(e) => new CorruptionException(place, $"{e.Message}. {CorruptionException.Remedy}", e),
         RocksDbException or IOException or UnauthorizedAccessException =>

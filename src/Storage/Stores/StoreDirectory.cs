@@ -58,7 +58,7 @@ internal sealed class StoreDirectory : IDisposable
         {
             held = new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
         }
-        catch (IOException e) when (e is not (DirectoryNotFoundException or FileNotFoundException))
+        catch (IOException e) when (IsLockedByAnother(e))
         {
             throw new DirectoryInUseException(path, DescribeLockOwner(path), e);
         }
@@ -130,6 +130,10 @@ internal sealed class StoreDirectory : IDisposable
     public void WriteIdentity(StoreIdentity identity) => DurableFile.Write(IdentityFile, identity.ToByteArray());
 
     public void Dispose() => _lock.Dispose();
+
+    /// <summary>The codes are EWOULDBLOCK on Linux and on macOS, and Windows's sharing violation.</summary>
+    private static bool IsLockedByAnother(IOException e) =>
+        e.HResult == (OperatingSystem.IsWindows() ? unchecked((int)0x80070020) : OperatingSystem.IsLinux() ? 11 : 35);
 
     private static string PidFile(string root) => Path.Combine(root, "pid");
 

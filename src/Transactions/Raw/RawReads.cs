@@ -112,8 +112,9 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
         var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
         for (var i = 0; i < _keys.Length; i++)
         {
-            if (ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixSeconds) is { } found)
-                pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value });
+            if (ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixSeconds) is { } found
+                && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value })))
+                break;
         }
 
         Scope.Respond(response);
@@ -140,7 +141,7 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
             snapshot, Mode, RawKeys.Family(request.Cf), region, _lower, _upper, request.Reverse, request.KeyOnly, Deadline, clock);
         var response = new RawScanResponse();
         var left = Scope.MaxResponseBytes;
-        scan.Run((int)request.Limit, response.Kvs, ref left);
+        scan.Run((int)request.Limit, response.Kvs, ref left, Scope);
         if (scan.IsExpired)
         {
             Fail(RegionErrors.DeadlineExceeded());
@@ -191,7 +192,7 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
             var scan = new RowScan(
                 snapshot, Mode, RawKeys.Family(request.Cf), region, RegionKey(lower), RegionKey(upper), request.Reverse, request.KeyOnly,
                 Deadline, clock);
-            scan.Run((int)request.EachLimit, response.Kvs, ref left);
+            scan.Run((int)request.EachLimit, response.Kvs, ref left, Scope);
             if (scan.IsExpired)
             {
                 Fail(RegionErrors.DeadlineExceeded());

@@ -23,7 +23,8 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
     /// <param name="pair">
     /// A pair with a value or an error. It may come from a partial response in which values were already replaced by errors.
     /// </param>
-    public void Add(KvPair pair)
+    /// <returns>The size of the pair as it was added.</returns>
+    public int Add(KvPair pair)
     {
         var bytes = BytesOf(pair);
         if (pair.Error is null && (_isFull || bytes > _left))
@@ -39,6 +40,7 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
             _lastValue = pairs.Count;
         else
             MakeRoom();
+        return bytes;
     }
 
     /// <summary>

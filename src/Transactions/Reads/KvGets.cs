@@ -70,10 +70,13 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
         for (var i = 0; i < _keys.Length; i++)
         {
             var row = reader.Read(_keys[i].Span, View);
-            if (row.Error is not null)
-                pairs.Add(new KvPair { Key = request.Keys[i], Error = row.Error });
-            else if (row.Value is not null)
-                pairs.Add(new KvPair { Key = request.Keys[i], Value = row.Value, CommitTs = request.NeedCommitTs ? row.CommitTs : 0 });
+            if (row is { Error: null, Value: null })
+                continue;
+            var pair = row.Error is not null
+                ? new KvPair { Key = request.Keys[i], Error = row.Error }
+                : new KvPair { Key = request.Keys[i], Value = row.Value, CommitTs = request.NeedCommitTs ? row.CommitTs : 0 };
+            if (!Scope.TryReserveRow(pairs.Add(pair)))
+                break;
         }
 
         Scope.Respond(response);

@@ -100,6 +100,8 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
                 pair.Value = row.Value;
             if (!page.TryAdd(pair))
                 return false;
+            if (!Scope.TryReserveRow(pair.CalculateSize()))
+                break;
         }
 
         return true;

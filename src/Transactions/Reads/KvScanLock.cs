@@ -63,7 +63,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
                 }
 
                 response.Locks.Add(info);
-                if (response.Locks.Count == request.Limit)
+                if (!Scope.TryReserveRow(info.CalculateSize()) || response.Locks.Count == request.Limit)
                 {
                     Scope.Respond(response);
                     return;

@@ -25,7 +25,7 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        if (MvccInfos.Read(snapshot, _key, MemoryLocks, Scope.MaxResponseBytes) is { } info)
+        if (MvccInfos.Read(snapshot, _key, MemoryLocks, Scope) is { } info)
             Scope.Respond(new MvccGetByKeyResponse { Info = info });
         else
             FailRead(MvccInfos.TooLarge(Scope));
@@ -64,7 +64,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
             if (key is null)
                 continue;
-            if (MvccInfos.Read(snapshot, key, MemoryLocks, Scope.MaxResponseBytes) is { } info)
+            if (MvccInfos.Read(snapshot, key, MemoryLocks, Scope) is { } info)
                 Scope.Respond(new MvccGetByStartTsResponse { Key = RegionKeys.ToTxnKey(key), Info = info });
             else
                 FailRead(MvccInfos.TooLarge(Scope));
@@ -99,15 +99,15 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
 internal static class MvccInfos
 {
-    /// <returns>Null if the result would exceed <paramref name="maxBytes"/>.</returns>
+    /// <returns>Null if the result would be too large for the response. Incomplete if the scope finds no memory for it.</returns>
     public static MvccInfo? Read(
-        IDataSnapshot snapshot, ByteString key, IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks, int maxBytes)
+        IDataSnapshot snapshot, ByteString key, IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks, RequestScope scope)
     {
         var info = new MvccInfo();
         using (var reader = new MvccReader(snapshot, memoryLocks))
             info.Lock = reader.ReadLock(key.Span) is { } found ? Describe(found) : null;
         var end = MvccKeys.EndOf(key.Span);
-        var left = maxBytes - info.CalculateSize();
+        var left = scope.MaxResponseBytes - info.CalculateSize();
         using var writes = snapshot.OpenCursor(ColumnFamily.Write, key.Span, end);
         for (writes.SeekToFirst(); writes.Valid; writes.Next())
         {
@@ -115,6 +115,8 @@ internal static class MvccInfos
             info.Writes.Add(write);
             if ((left -= write.CalculateSize() + RequestScope.PairOverheadBytes) < 0)
                 return null;
+            if (!scope.TryReserveRow(write.CalculateSize()))
+                return info;
         }
 
         using var values = snapshot.OpenCursor(ColumnFamily.Default, key.Span, end);
@@ -122,6 +124,8 @@ internal static class MvccInfos
         {
             if ((left -= values.Value.Length + RequestScope.PairOverheadBytes) < 0)
                 return null;
+            if (!scope.TryReserveRow(values.Value.Length))
+                return info;
             info.Values.Add(new MvccValue { StartTs = MvccKeys.TimestampOf(values.Key), Value = ByteString.CopyFrom(values.Value) });
         }
 

@@ -44,7 +44,8 @@ internal sealed class RowScan(
     }
 
     /// <param name="leftBytes">The remaining size of the response. It is reduced by the size of the added pairs.</param>
-    public void Run(int limit, RepeatedField<KvPair> pairs, ref int leftBytes)
+    /// <param name="scope">Reserves memory for the pairs. The scan ends if there is none.</param>
+    public void Run(int limit, RepeatedField<KvPair> pairs, ref int leftBytes, RequestScope scope)
     {
         using var cursor = Open();
         var now = clock.UnixSeconds;
@@ -67,6 +68,8 @@ internal sealed class RowScan(
                 return;
             }
 
+            if (!scope.TryReserveRow(bytes))
+                return;
             leftBytes -= bytes;
             var pair = new KvPair { Key = RequestKey(cursor.Key) };
             if (!keyOnly)

@@ -1,5 +1,6 @@
 using TiKvActors.Placement;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Regions.Tests.Peers;
 

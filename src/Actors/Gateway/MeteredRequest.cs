@@ -1,0 +1,16 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Gateway;
+
+/// <summary>
+/// A request or a batch for the gateway, from a sender in this process that passes the responses on to a client. Their memory stays
+/// reserved until the sender releases it. A batch is answered with <see cref="MeteredResponses"/>, a single request with its response.
+/// </summary>
+/// <param name="Memory">The sender's account of the node's <see cref="MemoryQuota"/> for responses.</param>
+public sealed record MeteredRequest(IMessage Request, MemoryAccount Memory);
+
+/// <summary>Responses to the batches of <see cref="MeteredRequest"/>s.</summary>
+/// <param name="ReservedBytes">The bytes to release from the account when the responses have left the process.</param>
+public sealed record MeteredResponses(BatchCommandsResponse Batch, long ReservedBytes);

@@ -1,0 +1,94 @@
+using System.Net.Sockets;
+using System.Reflection;
+using Akka.Actor;
+using Akka.Configuration;
+using Akka.Remote.Transport;
+using DotNetty.Transport.Channels;
+using DotNetty.Transport.Channels.Sockets;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>
+/// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
+/// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another thread. So this one
+/// reaches the listening channel by reflection, and checks each connection before the next is accepted.
+/// </summary>
+public sealed class NodeConnectionLimit : ITransportAdapterProvider
+{
+    /// <exception cref="ConfigurationException">The transport is not Akka.Remote's TCP transport itself.</exception>
+    public Transport Create(Transport wrappedTransport, ExtendedActorSystem system) => new LimitedTransport(wrappedTransport);
+
+    private static FieldInfo FieldOf(Type type, string name) => type.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
+        ?? throw new ConfigurationException(
+            $"tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters: {type.Name} has no field {name}");
+
+    private sealed class LimitedTransport : Transport
+    {
+        private readonly Transport _tcp;
+        private readonly FieldInfo _serverChannel;
+        private readonly Acceptor _acceptor = new();
+
+        public LimitedTransport(Transport tcp)
+        {
+            (_tcp, Config, System) = (tcp, tcp.Config, tcp.System);
+            _serverChannel = FieldOf(tcp.GetType(), "ServerChannel");
+        }
+
+        public override string SchemeIdentifier => _tcp.SchemeIdentifier;
+
+        public override long MaximumPayloadBytes => _tcp.MaximumPayloadBytes;
+
+        public override async Task<(Address, TaskCompletionSource<IAssociationEventListener>)> Listen()
+        {
+            // The channel accepts connections only after remoting has got this result.
+            var listening = await _tcp.Listen().ConfigureAwait(false);
+            ((IChannel)_serverChannel.GetValue(_tcp)!).Pipeline.AddFirst(_acceptor);
+            return listening;
+        }
+
+        public override bool IsResponsibleFor(Address remote) => _tcp.IsResponsibleFor(remote);
+
+        public override Task<AssociationHandle> Associate(Address remoteAddress) => _tcp.Associate(remoteAddress);
+
+        public override Task<bool> Shutdown() => _tcp.Shutdown();
+
+        public override Task<bool> ManagementCommand(object message) => _tcp.ManagementCommand(message);
+    }
+
+    /// <summary>Handles what the listening channel reads: the channels of new connections.</summary>
+    private sealed class Acceptor : ChannelHandlerAdapter
+    {
+        private readonly FieldInfo _socket = FieldOf(typeof(AbstractSocketChannel), "Socket");
+        private int _open;
+
+        public override void ChannelRead(IChannelHandlerContext context, object message)
+        {
+            var socket = (Socket)_socket.GetValue(message)!;
+            if (!Admit(socket))
+            {
+                socket.Dispose();
+                return;
+            }
+
+            Interlocked.Increment(ref _open);
+            _ = CountUntilClosedAsync((IChannel)message);
+            context.FireChannelRead(message);
+        }
+
+        private bool Admit(Socket socket)
+        {
+            // Nodes are refused last, so without this limit a flood on their port would lock out clients and administrators.
+            if (Volatile.Read(ref _open) < FileDescriptors.Limit / 8)
+                return FileDescriptors.Admit(socket, ConnectionKind.Node);
+            FileDescriptors.CountRefusal();
+            return false;
+        }
+
+        private async Task CountUntilClosedAsync(IChannel channel)
+        {
+            await channel.CloseCompletion.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Interlocked.Decrement(ref _open);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>Describes failures and shortages that keep a running node from serving. Thread-safe.</summary>
+public static class NodeOutages
+{
+    /// <summary>Returns the reasons why a node can't serve; empty if there is none.</summary>
+    public static IReadOnlyList<string> Of(TikvExtension node)
+    {
+        var outages = new List<string>();
+        if (node.WhyClosed is { } failure)
+            outages.Add(failure);
+        if (node.Node?.Services?.Router is { Failed: > 0 and var failed, Serving: var serving } && failed >= serving)
+            outages.Add($"{failed} of the store's {failed + serving} replicas have failed and are restarting");
+        if (node.Broken.IsCompleted)
+            outages.Add("the process ran out of file descriptors while .NET loaded code, and must be restarted");
+        if (FileDescriptors.AreExhausted())
+            outages.Add($"the process has no free file descriptors (limit {FileDescriptors.Limit})");
+        if (HeapWatch.OfProcess.IsNearlyFull())
+            outages.Add(HeapWatch.OfProcess.Description);
+        return outages;
+    }
+
+    /// <summary>Returns the shortages with which the nodes of this process still serve the clients that they have.</summary>
+    public static IReadOnlyList<string> Warnings() => FileDescriptors.HasRoomFor(ConnectionKind.Client)
+        ? []
+        : [$"the node refuses new connections of clients, because file descriptors are short (limit {FileDescriptors.Limit})"];
+}

@@ -1,0 +1,49 @@
+using Akka.Actor;
+using Akka.Event;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>
+/// <c>/user/tikv/resources</c>: logs that connections are refused, or that the heap is nearly full. It writes one line for each shortage,
+/// however many connections and requests are affected.
+/// </summary>
+internal sealed class ResourceLog : UntypedActor, IWithTimers
+{
+    private sealed class Poll
+    {
+        public static readonly Poll Instance = new();
+    }
+
+    private static readonly TimeSpan _interval = TimeSpan.FromSeconds(2);
+
+    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private long _refused = FileDescriptors.RefusedConnections;
+    private bool _wasRefusing;
+    private bool _wasHeapFull;
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    public static Props Props() => Akka.Actor.Props.Create(() => new ResourceLog());
+
+    protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
+
+    protected override void OnReceive(object message)
+    {
+        if (message is not Poll)
+        {
+            Unhandled(message);
+            return;
+        }
+
+        var refused = FileDescriptors.RefusedConnections;
+        if (refused > _refused && !_wasRefusing)
+            _log.ConnectionsRefused(FileDescriptors.Limit);
+        (_wasRefusing, _refused) = (refused > _refused, refused);
+
+        var isHeapFull = HeapWatch.OfProcess.IsNearlyFull();
+        if (isHeapFull && !_wasHeapFull)
+            _log.HeapNearlyFull(HeapWatch.OfProcess.Description);
+        _wasHeapFull = isHeapFull;
+    }
+}

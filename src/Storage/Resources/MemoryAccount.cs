@@ -1,0 +1,49 @@
+namespace TiKvActors.Storage.Resources;
+
+/// <summary>
+/// The bytes that one user, such as a client's call, has taken from a <see cref="MemoryQuota"/>. Disposing the account releases them all,
+/// so none are lost if the user ends before its work does. Thread-safe.
+/// </summary>
+public sealed class MemoryAccount(MemoryQuota quota) : IDisposable
+{
+    private readonly Lock _gate = new();
+    private long _bytes;
+    private bool _isDisposed;
+
+    /// <inheritdoc cref="MemoryQuota.TryTake"/>
+    /// <returns>False if the quota has not enough free bytes, or the account is disposed.</returns>
+    public bool TryTake(long bytes, double upTo = 1)
+    {
+        lock (_gate)
+        {
+            if (_isDisposed || !quota.TryTake(bytes, upTo))
+                return false;
+            _bytes += bytes;
+            return true;
+        }
+    }
+
+    /// <summary>Releases bytes that were taken. Does nothing if the account is disposed.</summary>
+    public void Release(long bytes)
+    {
+        if (bytes == 0)
+            return;
+        lock (_gate)
+        {
+            if (_isDisposed)
+                return;
+            _bytes -= bytes;
+            quota.Release(bytes);
+        }
+    }
+
+    public void Dispose()
+    {
+        lock (_gate)
+        {
+            if (_bytes > 0)
+                quota.Release(_bytes);
+            (_bytes, _isDisposed) = (0, true);
+        }
+    }
+}

@@ -1,0 +1,60 @@
+namespace TiKvActors.Storage.Resources;
+
+/// <summary>
+/// Divides a node's memory and file descriptors among its caches and queues: see "Memory" in docs/operating/operations.md. The properties
+/// are the values of settings that say <c>auto</c>.
+/// </summary>
+/// <param name="MemoryBytes">All memory of the node. RocksDB gets about 30 % of it.</param>
+/// <param name="HeapBytes">The part of it for .NET's heap.</param>
+/// <param name="TableFiles">The number of table files that both engines together may keep open.</param>
+public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long TableFiles)
+{
+    private const long MiB = 1 << 20;
+
+    /// <summary>Four column families and the journal have up to four write buffers each.</summary>
+    private const int WriteBuffers = 20;
+
+    /// <summary>The estimated size of the index and the filter of an open table file.</summary>
+    private const long TableIndexBytes = MiB / 2;
+
+    /// <summary>RocksDB accepts no lower limit.</summary>
+    private const int MinOpenFiles = 20;
+
+    public long BlockCacheBytes => Math.Max(MemoryBytes / 8, 8 * MiB);
+
+    /// <summary>The size of one write buffer.</summary>
+    public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, 32 * MiB);
+
+    public int OpenDataFiles => (int)Math.Clamp(Math.Min(TableFiles * 4 / 5, MemoryBytes / 16 / TableIndexBytes), MinOpenFiles, 1024);
+
+    public int OpenJournalFiles => (int)Math.Clamp(TableFiles / 5, MinOpenFiles, 256);
+
+    /// <summary>The requests that have partly arrived.</summary>
+    public long ReceivingBytes => Math.Max(HeapBytes / 8, 32 * MiB);
+
+    /// <summary>The requests in progress. A write is copied several times on its way to the journal and the followers.</summary>
+    public long RequestBytes => Math.Min(HeapBytes / 16, 256 * MiB);
+
+    /// <summary>The responses that clients have not received yet. Each is copied once more when it is sent.</summary>
+    public long ResponseBytes => Math.Max(HeapBytes / 6, 32 * MiB);
+
+    /// <summary>The log entries that leaders keep for followers that are behind.</summary>
+    public long CachedLogBytes => HeapBytes / 16;
+
+    /// <summary>The pessimistic locks that leaders keep only in memory.</summary>
+    public long LockBytes => Math.Min(HeapBytes / 32, 100 * MiB);
+
+    /// <summary>The writes of open transaction sessions.</summary>
+    public long SessionBytes => Math.Min(HeapBytes / 8, 512 * MiB);
+
+    /// <summary>Returns the budget of a node in a process.</summary>
+    /// <param name="share">The fraction of the process's resources that belongs to the node.</param>
+    /// <param name="memoryBytes">The node's memory; null for its share of the process's memory.</param>
+    public static ResourceBudget Of(ProcessLimits process, double share, long? memoryBytes = null)
+    {
+        var memory = memoryBytes ?? (long)(process.MemoryBytes * share);
+        return new ResourceBudget(
+            memory, Math.Min(memory / 2, (long)(process.HeapBytes * share)),
+            (long)(FileDescriptors.ForTableFiles(process.Descriptors) * share));
+    }
+}

@@ -1,0 +1,137 @@
+using Akka.Configuration;
+using RocksDbSharp;
+using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Storage.Resources;
+using TiKvActors.Storage.Stores;
+
+namespace TiKvActors.Storage.Tests;
+
+public sealed class ResourceTests
+{
+    private const long MiB = 1 << 20;
+
+    [Theory]
+    [InlineData(1024, 1)]
+    [InlineData(2048, 1)]
+    [InlineData(2048, 3)]
+    [InlineData(65_536, 1)]
+    [InlineData(65_536, 10)]
+    public void Nodes_of_a_process_together_stay_within_its_container(long containerMiB, int nodes)
+    {
+        // These are the limits that .NET derives from a container's.
+        var process = new ProcessLimits(containerMiB * MiB * 9 / 10, containerMiB * MiB * 3 / 4, Descriptors: 1024);
+        var budget = ResourceBudget.Of(process, 1.0 / nodes);
+        var storage = StorageSettings.From(Config.Empty, budget);
+        var writeBuffers = (ColumnFamilies.Physical.Count() * storage.Data.MaxWriteBuffers * storage.Data.WriteBufferBytes)
+            + (storage.Raft.MaxWriteBuffers * storage.Raft.WriteBufferBytes);
+        Assert.InRange(nodes * (storage.BlockCacheBytes + writeBuffers), 1, (containerMiB * MiB) - process.HeapBytes);
+        var queues = budget.ReceivingBytes + budget.RequestBytes + budget.ResponseBytes + budget.CachedLogBytes + budget.LockBytes
+            + budget.SessionBytes;
+        Assert.InRange(nodes * queues, 1, process.HeapBytes / 2);
+        var tables = nodes * (storage.Data.MaxOpenFiles + storage.Raft.MaxOpenFiles);
+        Assert.InRange(tables, 1, Math.Max(nodes * 40, FileDescriptors.ForTableFiles(process.Descriptors)));
+    }
+
+    [Fact]
+    public void Heap_limit_shrinks_the_queues_and_leaves_the_block_cache_alone()
+    {
+        var free = ResourceBudget.Of(new ProcessLimits(16_384 * MiB, 16_384 * MiB, 65_536), share: 1);
+        var limited = ResourceBudget.Of(new ProcessLimits(16_384 * MiB, 1536 * MiB, 65_536), share: 1);
+        Assert.Equal((2048 * MiB, 2048 * MiB), (free.BlockCacheBytes, limited.BlockCacheBytes));
+        Assert.Equal((96 * MiB, 256 * MiB), (limited.RequestBytes, limited.ResponseBytes));
+    }
+
+    [Fact]
+    public void Settings_win_over_the_budget()
+    {
+        var config = ConfigurationFactory.ParseString("tikv.resources.memory = 1 GiB, tikv.storage.data.max-open-files = -1");
+        Assert.Equal((128 * MiB, -1), (StorageSettings.From(config).BlockCacheBytes, StorageSettings.From(config).Data.MaxOpenFiles));
+    }
+
+    [Theory]
+    [InlineData("tikv.resources.share = 0")]
+    [InlineData("tikv.resources.share = 1.5")]
+    [InlineData("tikv.resources.memory = 1 MiB")]
+    public void Invalid_budget_is_refused_by_name(string setting) => Assert.Contains(
+        setting, Assert.Throws<ArgumentException>(() => ResourceBudget.From(ConfigurationFactory.ParseString(setting))).Message);
+
+    [Fact]
+    public void Disposed_account_has_released_everything_and_takes_no_more()
+    {
+        var quota = new MemoryQuota(100);
+        var account = new MemoryAccount(quota);
+        Assert.True(account.TryTake(60));
+        Assert.False(account.TryTake(20, upTo: 0.75));
+        Assert.True(account.TryTake(40));
+        account.Release(30);
+        Assert.Equal(70, quota.Bytes);
+        account.Dispose();
+        account.Release(70);
+        Assert.False(account.TryTake(1));
+        Assert.Equal(0, quota.Bytes);
+    }
+
+    [Fact]
+    public void Heap_counts_as_nearly_full_only_if_a_collection_does_not_help()
+    {
+        var (time, live, garbage, collections) = (new Clock(), 100L, 800L, 0);
+        var watch = new HeapWatch(1000, () => live + garbage, () => (garbage, collections) = (0, collections + 1), time);
+        Assert.False(watch.IsNearlyFull());
+        Assert.Equal(1, collections);
+
+        (live, time.Milliseconds) = (900, 2000);
+        Assert.True(watch.IsNearlyFull());
+        (live, garbage, time.Milliseconds) = (100, 800, 2500);
+        Assert.True(watch.IsNearlyFull());
+        Assert.Equal(2, collections);
+        time.Milliseconds = 3000;
+        Assert.False(watch.IsNearlyFull());
+    }
+
+    [Theory]
+    [InlineData(1024)]
+    [InlineData(65_536)]
+    [InlineData(int.MaxValue)]
+    public void Clients_are_refused_first_and_no_connection_gets_the_descriptors_for_files(long limit)
+    {
+        var (client, management, node) = (
+            FileDescriptors.FirstRefused(ConnectionKind.Client, limit), FileDescriptors.FirstRefused(ConnectionKind.Management, limit),
+            FileDescriptors.FirstRefused(ConnectionKind.Node, limit));
+        Assert.True(limit / 2 < client && client < management && management < node);
+        Assert.True(limit - node >= FileDescriptors.ForTableFiles(limit) + 128);
+    }
+
+    [Fact]
+    public void Lack_of_descriptors_is_named_and_is_no_damage()
+    {
+        var cause = new RocksDbException("IO error: While open a file for appending: /data/000012.log: Too many open files");
+        var failure = Assert.Throws<StorageException>(() => DiskErrors.TranslateErrors<int>("/data", () => throw cause));
+        Assert.Contains("ulimit -n", failure.Message);
+        Assert.False(DiskErrors.IsDamage(failure));
+    }
+
+    /// <summary>A link to itself makes opening the file fail, as a lack of descriptors or of disk space does.</summary>
+    [Fact]
+    public void Lock_file_that_cannot_be_opened_is_not_blamed_on_another_process()
+    {
+        var directory = Directory.CreateTempSubdirectory("tkv-lock-");
+        try
+        {
+            File.CreateSymbolicLink(Path.Combine(directory.FullName, "LOCK"), "LOCK");
+            Assert.Throws<StorageException>(() => StoreEngines.Open(directory.FullName));
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
+    }
+
+    private sealed class Clock : TimeProvider
+    {
+        public long Milliseconds { get; set; }
+
+        public override long TimestampFrequency => 1000;
+
+        public override long GetTimestamp() => Milliseconds;
+    }
+}
