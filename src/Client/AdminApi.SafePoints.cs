@@ -54,7 +54,7 @@ public sealed partial class AdminApi
     /// <summary>
     /// Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong that time.
     /// </summary>
-    /// <param name="ttl">How long the barrier lasts; at least a second. Null: until it is deleted.</param>
+    /// <param name="ttl">How long the barrier lasts, rounded up to whole seconds. Null: until it is deleted.</param>
     /// <exception cref="ServerErrorException">The timestamp is below the transaction safe point.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task SetGcBarrierAsync(string id, ulong timestamp, TimeSpan? ttl, CancellationToken cancellation = default) =>
@@ -64,7 +64,7 @@ public sealed partial class AdminApi
             {
                 BarrierId = id,
                 BarrierTs = timestamp,
-                TtlSeconds = ttl is { } time ? (long)time.TotalSeconds : long.MaxValue,
+                TtlSeconds = ttl is { } time ? (long)Math.Ceiling(time.TotalSeconds) : long.MaxValue,
             },
             cancellation);
 

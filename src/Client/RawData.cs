@@ -5,7 +5,7 @@ namespace TiKvActors.Client;
 public readonly record struct RawKeyValue(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, TimeSpan? Ttl = null);
 
 /// <summary>How long a key has left to live.</summary>
-/// <param name="Remaining">The remaining time. Null: the key does not expire.</param>
+/// <param name="Remaining">The remaining time, rounded up to whole seconds. Null: the key does not expire.</param>
 public readonly record struct RawTtl(TimeSpan? Remaining);
 
 /// <summary>The result of a compare-and-swap.</summary>

@@ -26,8 +26,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     /// </summary>
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
-    /// <param name="Now">The current time in seconds since 1970 UTC.</param>
-    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, ulong Now);
+    /// <param name="Now">The current time in milliseconds since 1970 UTC.</param>
+    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, long Now);
 
     /// <param name="Keys">The kind of keys in the request.</param>
     /// <param name="Check">Returns why the request is invalid, independently of its region; null if it is valid.</param>
@@ -123,7 +123,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     {
         if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
-        var at = new Arrival(deadline, scope, clock.UnixSeconds);
+        var at = new Arrival(deadline, scope, clock.UnixMilliseconds);
         var (request, why) = _all[message.GetType()].Create(message, at);
         return request is not null && CheckTimestamp(message, request) is { } invalid ? (null, invalid) : (request, why);
     }

@@ -25,6 +25,15 @@ public class AdminApiTests
         Assert.Equal(3, (await admin.ListStoresAsync()).Count);
     }
 
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(1_900, 2)]
+    public async Task TTL_of_a_barrier_is_rounded_up(int milliseconds, long seconds)
+    {
+        await (await ConnectAsync()).SetGcBarrierAsync("backup", 5, TimeSpan.FromMilliseconds(milliseconds));
+        Assert.Equal(seconds, _cluster.PdRequests.Select(r => r.Request).OfType<SetGCBarrierRequest>().Single().TtlSeconds);
+    }
+
     /// <summary>Such boundaries are the keys of clients that use no keyspaces, and the limits of keyspaces.</summary>
     [Fact]
     public async Task Region_list_includes_boundaries_outside_any_keyspace()

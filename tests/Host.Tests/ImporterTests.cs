@@ -111,6 +111,7 @@ public class ImporterTests
         var line = new TransferLine("k"u8.ToArray(), "v"u8.ToArray(), TimeSpan.FromSeconds(90));
         Assert.Equal(text, line.Format(hex));
         Assert.Equal(line.Ttl, TransferLine.Parse(text, hex).Ttl);
+        Assert.Equal(text, (line with { Ttl = TimeSpan.FromSeconds(89.1) }).Format(hex));
     }
 
     [Theory]

@@ -50,12 +50,36 @@ public class RawValueTests
     public void A_value_expires_at_its_second_and_not_before()
     {
         var value = RawValue.Decode(APIVersion.V2, "k"u8, RawValue.Encode(APIVersion.V2, "v"u8, 100));
-        Assert.False(value.IsExpired(99));
-        Assert.Equal(1ul, value.TtlAt(99));
-        Assert.True(value.IsExpired(100));
+        Assert.False(value.IsExpiredAt(99_999));
+        Assert.Equal(1ul, value.TtlAt(99_000));
+        Assert.True(value.IsExpiredAt(100_000));
         var eternal = RawValue.Decode(APIVersion.V2, "k"u8, RawValue.Encode(APIVersion.V2, "v"u8, 0));
-        Assert.False(eternal.IsExpired(ulong.MaxValue));
+        Assert.False(eternal.IsExpiredAt(long.MaxValue));
         Assert.Equal(0ul, eternal.TtlAt(5));
+    }
+
+    [Theory]
+    [InlineData(APIVersion.V1Ttl, 100_000)]
+    [InlineData(APIVersion.V2, 100_001)]
+    [InlineData(APIVersion.V2, 100_999)]
+    public void Value_lives_as_long_as_its_TTL_in_whichever_millisecond_it_is_written(APIVersion mode, long now)
+    {
+        var value = RawValue.Decode(mode, "k"u8, RawValue.Encode(mode, "v"u8, RawValue.ExpiryAfter(2, now)));
+        Assert.False(value.IsExpiredAt(now + 2_000));
+        Assert.True(value.IsExpiredAt(now + 2_001));
+        Assert.Equal([2, 2, 1, 1], (ulong[])[value.TtlAt(now), value.TtlAt(now + 999), value.TtlAt(now + 1_000), value.TtlAt(now + 2_000)]);
+    }
+
+    /// <summary>An export and an import copy a value in this way.</summary>
+    [Fact]
+    public void Copy_with_the_remaining_TTL_does_not_expire_before_the_original()
+    {
+        var original = RawValue.Decode(APIVersion.V2, "k"u8, RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAfter(3, 100_400)));
+        for (var now = 100_400L; !original.IsExpiredAt(now); now++)
+        {
+            var copy = RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAfter(original.TtlAt(now), now));
+            Assert.InRange(RawValue.Decode(APIVersion.V2, "k"u8, copy).LivesUntil - original.LivesUntil, 0, 1_000);
+        }
     }
 
     [Fact]

@@ -71,7 +71,7 @@ internal sealed class TxnCluster
     public ulong LockTtl(ulong startTimestamp, TimeSpan ttl)
     {
         var age = TimestampLayout.Physical((long)_connection.Timestamps.Estimate) - TimestampLayout.Physical((long)startTimestamp);
-        return (ulong)Math.Min(Math.Max(0, age) + (long)ttl.TotalMilliseconds, (long)RequestLimits.MaxLockTtl.TotalMilliseconds);
+        return (ulong)Math.Min(Math.Max(0, age) + Math.Ceiling(ttl.TotalMilliseconds), RequestLimits.MaxLockTtl.TotalMilliseconds);
     }
 
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>

@@ -8,7 +8,7 @@ namespace TiKvActors.Host.Transfer;
 /// A line of <c>raw import</c> and <c>raw export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if the key expires. Key and
 /// value are either hexadecimal, or escaped so that they contain no tab or newline.
 /// </summary>
-/// <param name="Ttl">The time to live, in whole seconds; null if the key never expires.</param>
+/// <param name="Ttl">The time to live, which is written rounded up to whole seconds; null if the key never expires.</param>
 public readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)
 {
     private const string TtlField = "ttl=";
@@ -37,7 +37,7 @@ public readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? T
 
     public string Format(bool hex = false)
     {
-        var ttl = Ttl is { } time ? string.Create(CultureInfo.InvariantCulture, $"\t{TtlField}{(long)time.TotalSeconds}") : "";
+        var ttl = Ttl is { } time ? string.Create(CultureInfo.InvariantCulture, $"\t{TtlField}{Math.Ceiling(time.TotalSeconds)}") : "";
         return hex
             ? $"{Convert.ToHexStringLower(Key)}\t{Convert.ToHexStringLower(Value)}{ttl}"
             : $"{KeyText.Escape(Key)}\t{KeyText.Escape(Value)}{ttl}";

@@ -4,13 +4,15 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Raw;
 
 /// <summary>
-/// The stored form of a raw value. The time of expiry is absolute, in seconds since 1970 UTC, and is fixed when the write is proposed, so
-/// that all replicas store the same.
+/// The stored form of a raw value. The time of expiry is absolute, and is fixed when the write is proposed, so that all replicas store the
+/// same.
 /// <code>
 /// V1      value
 /// V1TTL   value  expiry(8, big-endian; 0 = never)
 /// V2      value  [expiry(8, big-endian)]  flags(1): bit 0 an expiry precedes, bit 1 deleted
 /// </code>
+/// If the highest bit of the expiry is set, the other bits are the last millisecond of the value's life. Otherwise they are the first
+/// second after it, as TiKV and earlier versions store it. Both count from 1970 UTC.
 /// TiKV's V2 keys also end with a timestamp. Ours don't, because a new value replaces the old one in place.
 /// </summary>
 public readonly ref struct RawValue
@@ -18,6 +20,7 @@ public readonly ref struct RawValue
     private const byte HasExpiry = 0b01;
     private const byte IsDeleted = 0b10;
     private const int ExpiryBytes = 8;
+    private const ulong InMilliseconds = 1ul << 63;
 
     private RawValue(ReadOnlySpan<byte> userValue, ulong expiresAt)
     {
@@ -27,13 +30,29 @@ public readonly ref struct RawValue
 
     public ReadOnlySpan<byte> UserValue { get; }
 
-    /// <summary>The time of expiry in Unix seconds; 0 if the value never expires.</summary>
+    /// <summary>The expiry as it is stored; 0 if the value never expires.</summary>
     public ulong ExpiresAt { get; }
 
-    public bool IsExpired(ulong nowSeconds) => ExpiresAt != 0 && ExpiresAt <= nowSeconds;
+    /// <summary>The last millisecond of the value's life, since 1970 UTC; <see cref="long.MaxValue"/> if it never expires.</summary>
+    public long LivesUntil => ExpiresAt switch
+    {
+        >= InMilliseconds => (long)(ExpiresAt - InMilliseconds),
+        0 or > long.MaxValue / 1000 => long.MaxValue,
+        _ => ((long)ExpiresAt * 1000) - 1,
+    };
 
-    /// <summary>Returns the remaining seconds; 0 for a value that never expires. The value must not have expired yet.</summary>
-    public ulong TtlAt(ulong nowSeconds) => ExpiresAt == 0 ? 0 : ExpiresAt - nowSeconds;
+    /// <summary>Returns the expiry to store for a value that is written now.</summary>
+    /// <param name="ttlSeconds">The time to live; 0 if the value never expires.</param>
+    public static ulong ExpiryAfter(ulong ttlSeconds, long unixMilliseconds) =>
+        ttlSeconds == 0 ? 0 : InMilliseconds | ((ulong)unixMilliseconds + (ttlSeconds * 1000));
+
+    public bool IsExpiredAt(long unixMilliseconds) => LivesUntil < unixMilliseconds;
+
+    /// <summary>
+    /// Returns the remaining seconds; 0 for a value that never expires. They are rounded up, so that a copy with this TTL doesn't expire
+    /// before the original. The value must not have expired yet.
+    /// </summary>
+    public ulong TtlAt(long unixMilliseconds) => ExpiresAt == 0 ? 0 : Math.Max(1, ((ulong)(LivesUntil - unixMilliseconds) + 999) / 1000);
 
     public static int EncodedLength(APIVersion mode, int userValueLength, ulong expiresAt) => mode switch
     {
@@ -43,7 +62,7 @@ public readonly ref struct RawValue
         _ => throw Unknown(mode),
     };
 
-    /// <param name="expiresAt">Unix seconds; 0 = never.</param>
+    /// <param name="expiresAt">The result of <see cref="ExpiryAfter"/>; 0 = never.</param>
     /// <exception cref="ArgumentException">
     /// The mode is V1, which has no expiry, and <paramref name="expiresAt"/> is set. Callers should refuse such a request earlier.
     /// </exception>

@@ -27,13 +27,13 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
 
     /// <returns>The value and its remaining TTL; null if there is no value, or if it has expired.</returns>
-    protected (ByteString Value, ulong Ttl)? ReadLive(IDataSnapshot snapshot, ColumnFamily family, ByteString regionKey, ulong now)
+    protected (ByteString Value, ulong Ttl)? ReadLive(IDataSnapshot snapshot, ColumnFamily family, ByteString regionKey, long now)
     {
         var stored = snapshot.Get(family, regionKey.Span);
         if (stored is null)
             return null;
         var value = RawValue.Decode(Mode, regionKey.Span, stored);
-        if (value.IsExpired(now))
+        if (value.IsExpiredAt(now))
             return null;
         return (UnsafeByteOperations.UnsafeWrap(stored.AsMemory(0, value.UserValue.Length)), value.TtlAt(now));
     }
@@ -58,7 +58,7 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixSeconds);
+        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
         Scope.Respond(live is { } found ? new RawGetResponse { Value = found.Value } : new RawGetResponse { NotFound = true });
     }
 
@@ -77,7 +77,7 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixSeconds);
+        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
         Scope.Respond(live is { } found ? new RawGetKeyTTLResponse { Ttl = found.Ttl } : new RawGetKeyTTLResponse { NotFound = true });
     }
 
@@ -112,7 +112,7 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
         var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
         for (var i = 0; i < _keys.Length; i++)
         {
-            if (ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixSeconds) is { } found
+            if (ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixMilliseconds) is { } found
                 && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value })))
                 break;
         }

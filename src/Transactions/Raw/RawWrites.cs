@@ -49,14 +49,15 @@ internal sealed class RawWrite : WriteRequest
     /// The time to live in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here, before the proposal, so
     /// that all replicas store the same time.
     /// </param>
-    public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, ulong now) => new()
+    /// <param name="now">Milliseconds since 1970 UTC.</param>
+    public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, long now) => new()
     {
         CmdType = CmdType.Put,
         Put = new PutRequest
         {
             Cf = cf,
             Key = RegionKeys.FromRawRequestKey(mode, key),
-            Value = UnsafeByteOperations.UnsafeWrap(RawValue.Encode(mode, value.Span, ttl == 0 ? 0 : now + ttl)),
+            Value = UnsafeByteOperations.UnsafeWrap(RawValue.Encode(mode, value.Span, RawValue.ExpiryAfter(ttl, now))),
         },
     };
 
@@ -84,7 +85,7 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
     private readonly ByteString[] _keys = [RegionKeys.FromRawRequestKey(scope.Mode, request.Key)];
     private ByteString? _current;
     private bool _matches;
-    private ulong _now;
+    private long _now;
 
     public override IReadOnlyList<ByteString> Keys => _keys;
 
@@ -92,11 +93,11 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
 
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        _now = clock.UnixSeconds;
+        _now = clock.UnixMilliseconds;
         if (snapshot.Get(RawKeys.Family(request.Cf), _keys[0].Span) is { } stored)
         {
             var value = RawValue.Decode(scope.Mode, _keys[0].Span, stored);
-            _current = value.IsExpired(_now) ? null : ByteString.CopyFrom(value.UserValue);
+            _current = value.IsExpiredAt(_now) ? null : ByteString.CopyFrom(value.UserValue);
         }
 
         _matches = request.PreviousNotExist ? _current is null : _current is not null && _current.Equals(request.PreviousValue);

@@ -48,14 +48,14 @@ internal sealed class RowScan(
     public void Run(int limit, RepeatedField<KvPair> pairs, ref int leftBytes, RequestScope scope)
     {
         using var cursor = Open();
-        var now = clock.UnixSeconds;
+        var now = clock.UnixMilliseconds;
         var added = 0;
         for (var rows = 0; added < limit && cursor.Valid; rows++, Move(cursor))
         {
             if (IsTimeUp(rows))
                 return;
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
-            if (value.IsExpired(now))
+            if (value.IsExpiredAt(now))
                 continue;
             var bytes = cursor.Key.Length + (keyOnly ? 0 : value.UserValue.Length) + RequestScope.PairOverheadBytes;
             if (bytes > leftBytes)
@@ -98,13 +98,13 @@ internal sealed class RowScan(
     public void Sum(ref RangeChecksum sum)
     {
         using var cursor = Open();
-        var now = clock.UnixSeconds;
+        var now = clock.UnixMilliseconds;
         for (var rows = 0; cursor.Valid; rows++, Move(cursor))
         {
             if (IsTimeUp(rows))
                 return;
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
-            if (!value.IsExpired(now))
+            if (!value.IsExpiredAt(now))
                 sum.Add(RequestKey(cursor.Key).Span, value.UserValue);
         }
     }

@@ -245,6 +245,15 @@ public sealed class RequestTests(ThreeNodes shared)
         Assert.Equal("again", await Client.GetAsync(Own("short")));
     }
 
+    [Fact]
+    public async Task Key_lives_at_least_as_long_as_its_TTL()
+    {
+        var sentAt = DateTimeOffset.UtcNow;
+        await Client.PutAsync(Own("lease"), "1", ttl: 1);
+        await Eventually.TrueAsync(async () => await Client.GetAsync(Own("lease")) is null, "the key has expired");
+        Assert.InRange(DateTimeOffset.UtcNow - sentAt, TimeSpan.FromSeconds(1), TimeSpan.MaxValue);
+    }
+
     private sealed class Collector(ChannelWriter<object> messages) : UntypedActor
     {
         protected override void OnReceive(object message) => messages.TryWrite(message);
