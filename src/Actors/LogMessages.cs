@@ -92,6 +92,13 @@ internal static class LogMessages
     public static void StoresFileNotWritten(this ILoggingAdapter log, string file, Exception cause) =>
         log.Warning("TKA122 Cannot save the addresses of the other stores in {File}: {Reason}", file, cause.Message);
 
+    public static void Compacted(this ILoggingAdapter log, string what, string directory, long bytesBefore, long bytesAfter) => log.Info(
+        "TKA158 Compacted {What} in {Directory}: the files had {MebibytesBefore} MiB, and now have {MebibytesAfter} MiB",
+        what, directory, bytesBefore >> 20, bytesAfter >> 20);
+
+    public static void SpaceNotReturned(this ILoggingAdapter log, string directory, string reason) =>
+        log.Warning("TKA159 Cannot return the disk space of deleted data in {Directory}: {Reason}", directory, reason);
+
     public static void PeerFailed(this ILoggingAdapter log, ulong regionId, ulong peerId, string problem, Exception cause) => log.Error(
         cause, "TKA203 Region {RegionId}: peer {PeerId} stops because {Problem}: {Reason}", regionId, peerId, problem, cause.Message);
 

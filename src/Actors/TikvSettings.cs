@@ -152,7 +152,8 @@ public sealed partial record TikvSettings
                 config.ReadByteSize("disk.reserve") is { } reserve and > 0
                     ? reserve
                     : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
-                Positive(config, "disk.check-interval")),
+                Positive(config, "disk.check-interval"),
+                Positive(config, "disk.reclaim-interval")),
             Link = new LinkSettings(Bytes(config, "link.batch-size"), Count(config, "link.max-waiting")),
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = new SnapshotSettings(

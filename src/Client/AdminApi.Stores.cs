@@ -3,8 +3,13 @@ using TiKvActors.Routing;
 
 namespace TiKvActors.Client;
 
+/// <summary>The size of a store's table files and write-ahead logs before and after a compaction.</summary>
+public readonly record struct StoreCompaction(ulong BytesBefore, ulong BytesAfter);
+
 public sealed partial class AdminApi
 {
+    private static readonly TimeSpan _compactionPollInterval = TimeSpan.FromMilliseconds(200);
+
     /// <summary>Lists the states of all stores in the order of their ids, including the removed ones.</summary>
     public async Task<IReadOnlyList<StoreStatus>> ListStoreStatusAsync(CancellationToken cancellation = default) =>
         (await AskForStatusAsync(Start("listing the stores", cancellation), 0).ConfigureAwait(false)).Stores;
@@ -44,6 +49,32 @@ public sealed partial class AdminApi
             $"cancelling the removal of store {storeId}", () => new CancelStoreRemovalRequest { StoreId = storeId }, cancellation);
 
     /// <summary>
+    /// Has a store rewrite all its files without deleted, overwritten and expired data, and waits for the end. Stores return most of that
+    /// space by themselves, so this is rarely needed. The call has no time limit as long as the store answers. If it is cancelled, the
+    /// store goes on.
+    /// </summary>
+    /// <param name="progress">Receives the part that is done, from 0 to 1.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The id is 0.</exception>
+    /// <exception cref="ConnectionFailedException">The store does not exist, or does not answer.</exception>
+    /// <exception cref="ServerErrorException">The store's disk has failed, or has too little free space.</exception>
+    public async Task<StoreCompaction> CompactStoreAsync(
+        ulong storeId, IProgress<double>? progress = null, CancellationToken cancellation = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(storeId);
+        var state = await AskForCompactionAsync(storeId, number: 0, cancellation).ConfigureAwait(false);
+        while (!state.HasEnded)
+        {
+            progress?.Report((double)state.StepsDone / Math.Max(1, state.Steps));
+            await Task.Delay(_compactionPollInterval, _cluster.Environment.Time, cancellation).ConfigureAwait(false);
+            state = await AskForCompactionAsync(storeId, state.Number, cancellation).ConfigureAwait(false);
+        }
+
+        return state.Error.Length == 0
+            ? new StoreCompaction(state.BytesBefore, state.BytesNow)
+            : throw new ServerErrorException($"store {storeId} was not compacted completely: {state.Error}");
+    }
+
+    /// <summary>
     /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this call returns:
     /// <see cref="GetReplicationAsync"/> shows the progress. Repeating the call does no harm.
     /// </summary>
@@ -60,6 +91,21 @@ public sealed partial class AdminApi
     public async Task<Replication> GetReplicationAsync(CancellationToken cancellation = default) =>
         (await AskForStatusAsync(Start("reading the number of replicas", cancellation), 0).ConfigureAwait(false)).Replication
         ?? new Replication();
+
+    private async Task<CompactStoreResponse> AskForCompactionAsync(ulong storeId, ulong number, CancellationToken cancellation)
+    {
+        try
+        {
+            // A compaction changes no data, so its outcome is never undetermined.
+            var request = new CompactStoreRequest { StoreId = storeId, Number = number };
+            return await AskNodeAsync<CompactStoreResponse>($"compaction of store {storeId}", CallKind.Read, request, cancellation)
+                .ConfigureAwait(false);
+        }
+        catch (DeadlineExceededException e)
+        {
+            throw new ConnectionFailedException($"store {storeId} does not answer: {e.Message}", e);
+        }
+    }
 
     private Task<GetStoreStatusResponse> AskForStatusAsync(Call call, ulong storeId) =>
         _cluster.Pd.AskAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });

@@ -82,7 +82,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
                 + "A region needs a majority of its voters: are enough stores running?"),
             Problem.ServerIsBusy => new ServerIsBusyException($"{message}: send fewer requests at a time, or increase the timeout"),
             Problem.DiskFull =>
-                new DiskFullException($"{message}: free space on that store's disk, or make the disk larger; deletions still work"),
+                new DiskFullException($"{message}: delete keys, free space on that store's disk, or make the disk larger"),
             Problem.Locked => new LockTimeoutException(
                 $"{message}: that transaction is still running, or its client has died and its locks expire soon; "
                     + "try again, or increase the timeout"),

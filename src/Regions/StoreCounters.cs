@@ -46,6 +46,8 @@ public sealed class StoreCounters
         internal set => Volatile.Write(ref _hibernated, value);
     }
 
+    internal RegionChanges Changes { get; } = new();
+
     internal bool IsLed(ulong regionId) => _led.ContainsKey(regionId);
 
     internal void SetLed(ulong regionId, bool isLed)

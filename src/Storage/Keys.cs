@@ -46,6 +46,16 @@ internal static class Keys
     private const byte HeadPrefix = 0x04;
     private const byte SnapshotPrefix = 0x05;
 
+    /// <summary>The start of the keys in data/ that are no rows of regions.</summary>
+    public static byte[] LocalStart => [LocalPrefix];
+
+    public static byte[] LocalEnd => [LocalPrefix + 1];
+
+    /// <summary>The start of all keys in raft/.</summary>
+    public static byte[] JournalStart => [LocalPrefix];
+
+    public static byte[] JournalEnd => [byte.MaxValue];
+
     public static ReadOnlySpan<byte> StoreIdentity => [LocalPrefix, 0x01];
 
     public static byte[] ApplyState(ulong regionId) => Region(RegionRaft, regionId, ApplyStateSuffix);

@@ -73,6 +73,37 @@ public sealed class DiskTests
         await FillAsync(disk.Path, null, () => disk.Resize("512m"));
     }
 
+    /// <summary>The procedure "Free a full disk" in docs/operating/operations.md, with RocksDB's default sizes.</summary>
+    [TmpfsFact]
+    [Trait("Tier", "Full")]
+    public async Task Deleting_keys_frees_a_full_disk_without_a_restart()
+    {
+        using var disk = new Tmpfs("1g");
+        using var folder = new TemporaryDirectory();
+        File.WriteAllText(folder.File("disk.conf"), "akka.loglevel = INFO\ntikv.disk { check-interval = 100ms, reclaim-interval = 2s }");
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"", PlaygroundProcess.FreePortOffset(), null);
+        await using var tikv = await TikvClient.ConnectAsync(
+            playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(10) });
+        var value = new byte[256 << 10];
+        new Random(1).NextBytes(value);
+        var written = 0;
+        // The client repeats a refused put for its whole time limit, so the disk is still full after the logs have gone.
+        await RefusalAsync(() => tikv.Raw.PutAsync(Key(written), value), () => written++);
+
+        await tikv.Raw.DeleteRangeAsync(Key(1), Key(written + 1));
+        var drive = new DriveInfo(disk.Path);
+        await Eventually.TrueAsync(
+            () => drive.TotalSize - drive.AvailableFreeSpace < 160 << 20,
+            () => $"only the logs' reserved space is used; {drive.AvailableFreeSpace >> 20} MiB are free:\n{playground.Output}");
+        await tikv.Raw.PutAsync(Key(written), value);
+        foreach (var store in await tikv.Admin.ListStoresAsync())
+            Assert.InRange((await tikv.Admin.CompactStoreAsync(store.Id)).BytesAfter, 2ul * (ulong)value.Length, 4ul << 20);
+        Assert.Equal(value, await tikv.Raw.GetAsync(Key(0)));
+        Assert.Equal(0, Count(playground, SteppedDown, ""));
+        Assert.Equal(0, await playground.TerminateAsync());
+    }
+
     /// <param name="reserve">With 1 B, RocksDB is the first to meet the full disk.</param>
     [TmpfsTheory]
     [Trait("Tier", "Full")]

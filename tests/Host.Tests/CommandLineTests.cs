@@ -25,6 +25,23 @@ public class CommandLineTests(SharedPlayground cluster)
     }
 
     [Fact]
+    public async Task Compact_reports_the_size_of_each_store_and_keeps_the_data()
+    {
+        await RunAsync("raw", "put", "compacted", "stays");
+        var (exitCode, output, _) = await RunAsync("ctl", "compact", "--json");
+        Assert.Equal(0, exitCode);
+        var stores = output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(s => JsonDocument.Parse(s).RootElement).ToList();
+        Assert.Equal(
+            (await JsonAsync("ctl", "store", "list")).Select(s => s.GetProperty("id").GetUInt64()),
+            stores.Select(s => s.GetProperty("store").GetUInt64()));
+        Assert.All(stores, s => Assert.NotEqual(0ul, s.GetProperty("bytesAfter").GetUInt64()));
+        var id = stores[0].GetProperty("store").ToString();
+        Assert.Matches($@"^store {id}: [\d.]+ \w+ before, [\d.]+ \w+ now\n$", (await RunAsync("ctl", "compact", id)).Output);
+        Assert.Equal(3, (await RunAsync("ctl", "compact", id, "999999")).ExitCode);
+        Assert.Equal("stays\n", (await RunAsync("raw", "get", "compacted")).Output);
+    }
+
+    [Fact]
     public async Task Bytes_that_are_not_text_are_escaped_in_input_and_output()
     {
         await RunAsync("raw", "put", @"bin\x00\xFFkey", @"a\x09b\\c");

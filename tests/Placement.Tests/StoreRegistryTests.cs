@@ -49,6 +49,21 @@ public sealed class StoreRegistryTests
         Assert.Equal(StoreCondition.Disconnected, Status(1).Condition);
     }
 
+    /// <summary>Stores drop expired values by this time, so one clock that is far ahead must not decide it.</summary>
+    [Fact]
+    public void Heartbeat_is_answered_with_the_time_that_most_stores_have_reached()
+    {
+        for (ulong id = 1; id <= 3; id++)
+            Register(id);
+        Assert.Equal([0, 1_000, 1_002, 1_010], (ulong[])[Report(1, 9_999), Report(2, 1_000), Report(3, 1_002), Report(2, 1_010)]);
+
+        ulong Report(ulong id, ulong seconds) => Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest
+        {
+            Header = Header,
+            Stats = new StoreStats { StoreId = id, Interval = new TimeInterval { EndTimestamp = seconds } },
+        }).MajoritySeconds;
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

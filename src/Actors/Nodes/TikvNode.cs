@@ -194,6 +194,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             MemberAcceptance = opened.MemberId is null ? Acceptance.Given : Acceptance.Awaited,
         };
         Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, _extension.FreeSpace, _extension.Disk), "disk");
+        Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
         if (opened.MemberId is { } member)
             node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");
         else if (node.Identity is { } identity)

@@ -250,6 +250,9 @@ internal sealed partial class Store
                 _node.StoreAcceptance = Acceptance.Awaited;
                 Timers.StartPeriodicTimer("ask", Ask.Instance, TimeSpan.Zero, _settings.Store.PdRetryInterval);
                 return true;
+            case StoreHeartbeatResponse { Header.Error: null } response:
+                _node.PdTime.LearnMajority((long)response.MajoritySeconds);
+                return true;
             case PutStoreResponse { ServedAt.Length: > 0 } response:
                 End($"{response.Header.Error.Message}. "
                     + $"The directory {_node.Engines.Directory} of this node at {_address} has the same identity, so it may be a copy. "

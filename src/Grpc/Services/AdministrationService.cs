@@ -66,24 +66,11 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ChangePlacementRuleResponse> ChangePlacementRule(ChangePlacementRuleRequest request, ServerCallContext context) =>
         actors.AskPdAsync<ChangePlacementRuleResponse>(request, context);
 
-    public override async Task<StoreStatistics> GetStoreStatistics(StoreStatisticsRequest request, ServerCallContext context)
-    {
-        if (request.StoreId == 0)
-        {
-            return actors.Node.Settings.StoreEnabled
-                ? await AskNodeAsync<StoreStatistics>("store", request, context).ConfigureAwait(false)
-                : throw RpcErrors.Of(
-                    StatusCode.FailedPrecondition, "this node has no store: set the store_id of another store in the request");
-        }
+    public override Task<StoreStatistics> GetStoreStatistics(StoreStatisticsRequest request, ServerCallContext context) =>
+        AskStoreAsync<StoreStatistics>(request.StoreId, "store", request, context);
 
-        var identity = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), context).ConfigureAwait(false);
-        var find = new GetStoreRequest { Header = new RequestHeader { ClusterId = identity.Header.ClusterId }, StoreId = request.StoreId };
-        var found = await actors.AskPdAsync<GetStoreResponse>(find, context).ConfigureAwait(false);
-        if (found.Store is not { } store)
-            throw RpcErrors.Of(StatusCode.NotFound, found.Header.Error.Message);
-        return await NodeActors.AskAsync<StoreStatistics>(
-            actors.At(store.Address, "store"), request, CallTime.Of(context)).ConfigureAwait(false);
-    }
+    public override Task<CompactStoreResponse> CompactStore(CompactStoreRequest request, ServerCallContext context) =>
+        AskStoreAsync<CompactStoreResponse>(request.StoreId, "space", request, context);
 
     public override Task<MetaMembersResponse> ChangeMembers(MetaMembersRequest request, ServerCallContext context) =>
         AskNodeAsync<MetaMembersResponse>("members", request, context);
@@ -100,4 +87,24 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     /// <param name="name">The actor that answers, <c>/user/tikv/{name}</c>.</param>
     private Task<T> AskNodeAsync<T>(string name, Google.Protobuf.IMessage request, ServerCallContext context) =>
         NodeActors.AskAsync<T>(actors.Local(name), request, CallTime.Of(context));
+
+    /// <param name="storeId">0: the store of this node.</param>
+    /// <param name="name">The actor that answers on the store's node, <c>/user/tikv/{name}</c>.</param>
+    private async Task<T> AskStoreAsync<T>(ulong storeId, string name, Google.Protobuf.IMessage request, ServerCallContext context)
+    {
+        if (storeId == 0)
+        {
+            return actors.Node.Settings.StoreEnabled
+                ? await AskNodeAsync<T>(name, request, context).ConfigureAwait(false)
+                : throw RpcErrors.Of(
+                    StatusCode.FailedPrecondition, "this node has no store: set the store_id of another store in the request");
+        }
+
+        var identity = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), context).ConfigureAwait(false);
+        var find = new GetStoreRequest { Header = new RequestHeader { ClusterId = identity.Header.ClusterId }, StoreId = storeId };
+        var found = await actors.AskPdAsync<GetStoreResponse>(find, context).ConfigureAwait(false);
+        if (found.Store is not { } store)
+            throw RpcErrors.Of(StatusCode.NotFound, found.Header.Error.Message);
+        return await NodeActors.AskAsync<T>(actors.At(store.Address, name), request, CallTime.Of(context)).ConfigureAwait(false);
+    }
 }

@@ -22,6 +22,7 @@ internal static class CtlCommand
             new PlacementCommand(_common, _keys).Create(),
             TimestampCommand.Create(_common),
             GcCommand.Create(_common),
+            CompactCommand.Create(_common),
             LockCommand.Create(_common, _keys),
             KeyspaceCommand.Create(_common),
             MvccCommand.Create(_common, _keys),

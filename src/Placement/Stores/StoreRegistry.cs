@@ -71,6 +71,7 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
         {
             stores.NoteHeartbeat(request.Stats!, call.Now, request.IsStopping);
             call.Response.State = store.NodeState;
+            call.Response.MajoritySeconds = stores.MajoritySeconds();
             call.Events.AddRange(removal.NewTombstones());
         }
     }

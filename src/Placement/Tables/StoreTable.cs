@@ -85,6 +85,16 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         _lastSeenAt[stats.StoreId] = now;
     }
 
+    /// <summary>
+    /// Returns the latest time that the clocks of more than half of the stores had reached at their last heartbeats, in seconds since 1970
+    /// UTC; 0 if too few of them have sent one.
+    /// </summary>
+    public ulong MajoritySeconds()
+    {
+        var times = All.Where(s => !IsGone(s)).Select(s => StatsOf(s.Id)?.Interval?.EndTimestamp ?? 0).OrderDescending().ToList();
+        return times.Count == 0 ? 0 : times[times.Count / 2];
+    }
+
     /// <summary>Records a sign of life from a store without new statistics, such as its registration.</summary>
     public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = now;
 

@@ -214,6 +214,8 @@ public static class Manifests
         ("sSCr", SnapshotChunkResponse.Descriptor),
         ("sST", StoreStatisticsRequest.Descriptor),
         ("sSTr", StoreStatistics.Descriptor),
+        ("sCO", CompactStoreRequest.Descriptor),
+        ("sCOr", CompactStoreResponse.Descriptor),
         ("sLR", LocklessRangesRequest.Descriptor),
         ("sLRr", LocklessRangesResponse.Descriptor),
 

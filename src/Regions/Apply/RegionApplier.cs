@@ -162,7 +162,7 @@ internal sealed partial class RegionApplier(
             effects.Add(new ApplyEffect.Collected(index, Region));
         }
 
-        var bytes = 0L;
+        var (bytes, deleted) = (0L, 0);
         var stored = new RangeSize();
         foreach (var request in command.Requests)
         {
@@ -185,6 +185,8 @@ internal sealed partial class RegionApplier(
                         batch.Delete(request.Delete.Cf, request.Delete.Key);
                     if (request.Delete.Cf == _lockFamily)
                         Locks?.Delete(request.Delete.Key);
+                    else
+                        deleted++;
                     bytes += request.Delete.Key.Length;
                     break;
                 case CmdType.DeleteRange:
@@ -201,7 +203,8 @@ internal sealed partial class RegionApplier(
             }
         }
 
-        Written = new WrittenTotals(Written.Bytes + bytes, Written.Rows + command.Requests.Count, Written.Stored + stored);
+        Written = new WrittenTotals(
+            Written.Bytes + bytes, Written.Rows + command.Requests.Count, Written.Stored + stored, Written.DeletedRows + deleted);
     }
 
     private void PutLock(ByteString key, ByteString value, IRegionBatch batch)

@@ -5,6 +5,7 @@ using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Storage.Data;
 using RegionEpoch = TiKvActors.Protocol.Metapb.RegionEpoch;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -81,6 +82,11 @@ internal static class PeerMessage
     {
         public static readonly ReportToPd Instance = new();
     }
+
+    /// <summary>Tells a leader that its store has counted the region's rows. Doesn't wake the peer.</summary>
+    /// <param name="Version">The version of the region's epoch for which the size is true.</param>
+    /// <param name="Size">An upper bound: rows that were overwritten since the count are included.</param>
+    public sealed record Counted(ulong Version, RangeSize Size);
 
     /// <summary>Asks for the <see cref="PeerStatus"/>.</summary>
     public sealed class GetStatus

@@ -5,6 +5,7 @@ using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -48,7 +49,9 @@ internal sealed partial class PeerShell
     private void CountWritten(WrittenTotals totals)
     {
         _load.AddWritten(totals.Bytes - _applierTotals.Bytes, totals.Rows - _applierTotals.Rows);
-        _size.Written(new(totals.Stored.Bytes - _applierTotals.Stored.Bytes, totals.Stored.Rows - _applierTotals.Stored.Rows));
+        var stored = new RangeSize(totals.Stored.Bytes - _applierTotals.Stored.Bytes, totals.Stored.Rows - _applierTotals.Stored.Rows);
+        _size.Written(stored);
+        _host.Counters.Changes.Add(_start.RegionId, new RowChanges(stored, totals.DeletedRows - _applierTotals.DeletedRows));
         _applierTotals = totals;
     }
 
@@ -78,6 +81,13 @@ internal sealed partial class PeerShell
             return;
         Split(result.SplitKeys, SplitReason.Size, string.Create(
             CultureInfo.InvariantCulture, $"it has {result.Size.Bytes / 1048576.0:0.#} MiB in {result.Size.Rows} rows"));
+    }
+
+    private void OnCounted(PeerMessage.Counted counted)
+    {
+        // A peer that is awake reports the size with its next heartbeat.
+        if (_peer.IsLeader && counted.Version == _peer.Region.RegionEpoch.Version && _size.LowerTo(counted.Size) && _isAsleep)
+            ReportHibernation();
     }
 
     /// <summary>Tells PD the size. The heartbeats of a new leader don't contain it until it is measured.</summary>

@@ -228,6 +228,9 @@ internal sealed partial class PeerShell
             case RegionMeasured measured:
                 OnMeasured(measured);
                 break;
+            case PeerMessage.Counted counted:
+                OnCounted(counted);
+                break;
             case DataSynced synced:
                 _failPoints.Hit(RegionFailPoints.TruncateSynced);
                 _peer.DataSynced(synced.Number);

@@ -26,7 +26,7 @@ internal sealed class SizeWatch(SplitSettings settings)
     /// </summary>
     private const int SearchesPerSize = 4;
 
-    /// <summary>Deletions make a region smaller, which only a new estimate can show.</summary>
+    /// <summary>A new estimate shows the deletions that were too few for the store to count the region's rows.</summary>
     private static readonly TimeSpan _estimateInterval = TimeSpan.FromMinutes(10);
 
     private static readonly TimeSpan _minRetryPause = TimeSpan.FromSeconds(1);
@@ -74,6 +74,18 @@ internal sealed class SizeWatch(SplitSettings settings)
             _size += stored;
     }
 
+    /// <summary>Notes that the region has at most this size. An estimate that is under way can't raise it again.</summary>
+    /// <returns>True if <see cref="Size"/> has changed, or has become known.</returns>
+    public bool LowerTo(RangeSize size)
+    {
+        var before = (_size, _isKnown);
+        (_size, _isKnown) = (_isKnown ? Min(_size, size) : size, true);
+        return (_size, _isKnown) != before;
+    }
+
+    private static RangeSize Min(RangeSize left, RangeSize right) =>
+        new(Math.Min(left.Bytes, right.Bytes), Math.Min(left.Rows, right.Rows));
+
     /// <summary>Returns the measurement to begin now. <see cref="Measured"/> follows.</summary>
     public Measurement Next(TimeSpan now)
     {
@@ -102,9 +114,7 @@ internal sealed class SizeWatch(SplitSettings settings)
         var grownSince = new RangeSize(_grown.Bytes - _grownAtMeasurement.Bytes, _grown.Rows - _grownAtMeasurement.Rows);
         var size = result.Size + grownSince;
         // An estimate counts overwritten rows, too, until RocksDB has removed them. So it never raises a size that is known.
-        _size = _isKnown && !result.IsExact
-            ? new RangeSize(Math.Min(_size.Bytes, size.Bytes), Math.Min(_size.Rows, size.Rows))
-            : size;
+        _size = _isKnown && !result.IsExact ? Min(_size, size) : size;
         _isKnown = true;
         if (!wasSearch)
             return;

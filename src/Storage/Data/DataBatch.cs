@@ -23,6 +23,9 @@ public sealed class DataBatch : IDataBatch
     // RocksDbSharp doesn't check whether a batch is disposed, and RocksDB would crash the process.
     internal WriteBatch Writes => _writes ?? throw new ObjectDisposedException(nameof(DataBatch));
 
+    /// <summary>The ranges of regions' rows that the batch deletes. May include ranges that were rolled back.</summary>
+    internal List<(ColumnFamily Family, ByteString Start, ByteString End)> DeletedRanges { get; } = [];
+
     public int Count => Writes.Count();
 
     /// <summary>The size of the keys and values put since the last <see cref="Clear"/>, in bytes.</summary>
@@ -63,6 +66,8 @@ public sealed class DataBatch : IDataBatch
         if (order == 0)
             return;
         Writes.DeleteRange(from, to, _engine.Handle(family));
+        if (family != ColumnFamily.Meta)
+            DeletedRanges.Add((family, ByteString.CopyFrom(start), ByteString.CopyFrom(end)));
     }
 
     public void PutRegionState(RegionLocalState state) => PutLocal(ColumnFamily.Raft, Keys.RegionState(IdOf(state)), state);
@@ -88,6 +93,7 @@ public sealed class DataBatch : IDataBatch
     public void Clear()
     {
         Writes.Clear();
+        DeletedRanges.Clear();
         PutBytes = 0;
     }
 

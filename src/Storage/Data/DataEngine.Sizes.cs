@@ -17,9 +17,6 @@ public sealed partial class DataEngine
     private readonly Lock _expansionGate = new();
     private readonly Dictionary<ColumnFamily, (long FileBytes, double Factor)> _expansions = [];
 
-    /// <summary>The size of the table files, in bytes.</summary>
-    public long FileBytes => ColumnFamilies.Physical.Sum(FileBytesOf);
-
     /// <summary>
     /// Estimates the size of the rows in [start, end). An empty end means no upper bound. A small range is counted exactly. For a larger
     /// one, the number of rows follows from the size of its first rows. The part that is in memory is sampled, and can be off by half.
@@ -60,9 +57,9 @@ public sealed partial class DataEngine
     /// Returns by how much rows grow when they are read from the table files, on average. RocksDB has to look at all files for that, so the
     /// result is kept until their size has doubled or halved.
     /// </summary>
-    private double ExpansionOf(ColumnFamily family)
+    internal double ExpansionOf(ColumnFamily family)
     {
-        var fileBytes = FileBytesOf(family);
+        var fileBytes = Files.TableBytesOf(Handle(family));
         lock (_expansionGate)
         {
             if (_expansions.TryGetValue(family, out var known) && fileBytes < 2 * known.FileBytes && 2 * fileBytes > known.FileBytes)
@@ -78,18 +75,5 @@ public sealed partial class DataEngine
 
         double Read(string name) => Regex.Match(properties, $"(?:^|; ){name}=([0-9]+)") is { Success: true } match
             ? double.Parse(match.Groups[1].Value, CultureInfo.InvariantCulture) : 0;
-    }
-
-    private long FileBytesOf(ColumnFamily family)
-    {
-        _gate.Enter();
-        try
-        {
-            return _db.TableFileBytes(Handle(family));
-        }
-        finally
-        {
-            _gate.Exit();
-        }
     }
 }

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Engines;
+using TiKvActors.Storage.Raw;
 
 namespace TiKvActors.Storage.Data;
 
@@ -41,14 +42,22 @@ public sealed partial class DataEngine : IDataEngine
         WriteAheadLog.CreateIfMissing(path);
         var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
         var familyOptions = EngineOptions.Family(settings, cache);
-        _db = EngineOptions.Open(databaseOptions, path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
+        var expiry = new ExpiryFilter();
+        expiry.AddTo(familyOptions);
+        _db = EngineOptions.Open(databaseOptions.WithoutPreallocation(), path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(
             $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
                 + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
             null)));
         // The rows of the meta group are in the column family default, too.
         _families = [.. families.Append(ColumnFamily.Default).Select(f => _db.GetColumnFamily(ColumnFamilies.NameOf(f)))];
+        Files = new EngineFiles(_db, _gate, path, [.. families.Select(Handle)]);
+        Space = new DataSpace(this, expiry);
     }
+
+    public EngineFiles Files { get; }
+
+    public DataSpace Space { get; }
 
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close and reopen its
@@ -82,7 +91,9 @@ public sealed partial class DataEngine : IDataEngine
     public void Write(DataBatch batch) => Change(() =>
     {
         _failPoints.Hit(FailPoints.DataWrite);
+        var deleted = batch.DeletedRanges.Count == 0 ? null : batch.DeletedRanges.ConvertAll(r => Space.Measure(r.Family, r.Start, r.End));
         _db.Write(batch.Writes);
+        deleted?.ForEach(Space.NoteDeleted);
         Interlocked.Increment(ref _writes);
         _failPoints.Hit(FailPoints.DataWritten);
     });

@@ -7,8 +7,9 @@ namespace TiKvActors.Storage.Engines;
 /// <summary>The RocksDB options of the two engines. Directories written by RocksDB 7.8 must stay readable.</summary>
 internal static class EngineOptions
 {
+    public const int BlockBytes = 16 << 10;
+
     private const int TableFormatVersion = 5;
-    private const int BlockBytes = 16 << 10;
     private const int BytesPerSync = 1 << 20;
 
     // The upper two levels are rewritten soon, so compressing them isn't worth the time.
@@ -56,6 +57,16 @@ internal static class EngineOptions
     public static DbOptions TrackAndVerifyWals(this DbOptions options)
     {
         Native.Instance.rocksdb_options_set_track_and_verify_wals(options.Handle, 1);
+        return options;
+    }
+
+    /// <summary>
+    /// Keeps RocksDB from reserving space for a file in advance. It would reserve more than a write buffer for each log, and 70 MiB for the
+    /// output of each compaction, which takes the last space of a full disk.
+    /// </summary>
+    public static DbOptions WithoutPreallocation(this DbOptions options)
+    {
+        Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
         return options;
     }
 

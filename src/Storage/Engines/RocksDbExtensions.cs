@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Runtime.CompilerServices;
 using RocksDbSharp;
 
@@ -36,10 +35,6 @@ internal static class RocksDbExtensions
     /// <summary>Makes everything written so far durable, by syncing the write-ahead log.</summary>
     /// <exception cref="RocksDbException"/>
     public static void SyncWal(this RocksDb db) => Native.Instance.rocksdb_flush_wal(db.Handle, sync: 1);
-
-    /// <summary>Returns the size of a column family's table files, in bytes.</summary>
-    public static long TableFileBytes(this RocksDb db, ColumnFamilyHandle family) =>
-        long.Parse(db.GetProperty("rocksdb.total-sst-files-size", family) ?? "0", CultureInfo.InvariantCulture);
 
     /// <summary>
     /// Estimates the size of the rows in [start, end) from the indexes of the table files, or from samples of the memtables. Doesn't read

@@ -31,6 +31,7 @@ public sealed partial class JournalEngine
             batch.Delete(Keys.PersistenceId(s.persistenceId));
             s.Engine._numbers.TryRemove(s.persistenceId, out _);
             s.Engine._heads.TryRemove(s.number, out _);
+            s.Engine._purged.Enqueue(s.number);
         }, 0, 0);
     }
 

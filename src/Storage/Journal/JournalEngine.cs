@@ -27,6 +27,9 @@ public sealed partial class JournalEngine
     private readonly ConcurrentDictionary<ulong, JournalHead> _heads = new();
     private ulong _lastNumber;
 
+    /// <summary>The numbers of the ids that were purged, and whose events may still be in table files.</summary>
+    private readonly ConcurrentQueue<ulong> _purged = new();
+
     internal JournalEngine(string path, SharedBlockCache cache, StoreEnginesOptions options)
     {
         _path = path;
@@ -39,6 +42,8 @@ public sealed partial class JournalEngine
         _options = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency).EnableStatistics();
         // An event belongs right after the last one of its persistence id, so the write buffer need not search for its place.
         var familyOptions = EngineOptions.Family(settings, cache).SetInsertHintPrefix(Keys.JournalPrefixBytes);
+        // A compaction reserves the space for a whole file in advance, also on a disk that is almost full.
+        familyOptions.SetTargetFileSizeBase((ulong)settings.WriteBufferBytes);
         _db = EngineOptions.Open(_options, path, familyOptions);
         try
         {
@@ -49,6 +54,7 @@ public sealed partial class JournalEngine
             _db.Dispose();
             throw;
         }
+        Files = new EngineFiles(_db, _gate, path, [_db.GetDefaultColumnFamily()]);
         ReplayChunkEvents = options.Settings.ReplayChunkEvents;
         _commits = new GroupCommit($"journal {Path.GetFileName(Path.GetDirectoryName(path))}", batch =>
         {
@@ -78,8 +84,7 @@ public sealed partial class JournalEngine
     /// <summary>See <see cref="Journal.SlowScore"/>.</summary>
     public int SlowScore => _commits.SlowScore;
 
-    /// <summary>The size of the table files, in bytes.</summary>
-    public long FileBytes => Use(() => _db.TableFileBytes(_db.GetDefaultColumnFamily()));
+    public EngineFiles Files { get; }
 
     /// <summary>Describes the torn end that was cut off the log when it was opened; null if the log was complete.</summary>
     internal LogDamage? LogDamage { get; }
@@ -88,6 +93,32 @@ public sealed partial class JournalEngine
 
     /// <summary>Completes when everything submitted before is durable.</summary>
     public Task WhenDurable() => _commits.WhenDurable();
+
+    /// <summary>
+    /// Estimates the bytes that deleted events take in table files. Counts only the persistence ids that were used since the engine was
+    /// opened. Blocks on the disk. Not for concurrent calls.
+    /// </summary>
+    public long EstimateGarbage()
+    {
+        var bytes = _heads.Where(h => h.Value.DeletedTo > 0).Sum(h => SizeOf(h.Key, Keys.Event(h.Key, h.Value.DeletedTo + 1)));
+        for (var left = _purged.Count; left > 0 && _purged.TryDequeue(out var number); left--)
+        {
+            if (SizeOf(number, Keys.Event(number + 1, 0)) is > 0 and var size)
+            {
+                bytes += size;
+                _purged.Enqueue(number);
+            }
+        }
+
+        return bytes;
+
+        long SizeOf(ulong number, byte[] end) =>
+            Files.SizeOf(_db.GetDefaultColumnFamily(), Keys.Event(number, 0), end, SizeApproximationFlags.IncludeFiles);
+    }
+
+    /// <summary>Compacts the whole journal.</summary>
+    /// <inheritdoc cref="EngineFiles.Compact"/>
+    public bool Compact(Func<bool> mustStop) => Files.Compact(_db.GetDefaultColumnFamily(), Keys.JournalStart, Keys.JournalEnd, mustStop);
 
     internal void WriteIdentity(StoreIdentity identity)
     {

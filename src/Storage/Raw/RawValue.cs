@@ -22,6 +22,9 @@ public readonly ref struct RawValue
     private const int ExpiryBytes = 8;
     private const ulong InMilliseconds = 1ul << 63;
 
+    /// <summary>How long a value stays on the disk at least after it has expired.</summary>
+    public static readonly TimeSpan ExpiryGrace = TimeSpan.FromSeconds(30);
+
     private RawValue(ReadOnlySpan<byte> userValue, ulong expiresAt)
     {
         UserValue = userValue;
@@ -85,28 +88,43 @@ public readonly ref struct RawValue
     /// <exception cref="CorruptionException">The bytes are not a stored value of this mode.</exception>
     public static RawValue Decode(APIVersion mode, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored)
     {
+        if (TryDecode(mode, stored, out var value))
+            return value;
+        if (mode is not (APIVersion.V1Ttl or APIVersion.V2))
+            throw Unknown(mode);
+        var flags = mode == APIVersion.V2 && !stored.IsEmpty
+            ? $", flags {stored[^1]:x2}{((stored[^1] & IsDeleted) != 0 ? " (a deleted value, which is never stored)" : "")}"
+            : "";
+        throw new CorruptionException(
+            "data (default)", regionKey,
+            $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: another mode may have written them");
+    }
+
+    /// <returns>False if the bytes are not a stored value of this mode.</returns>
+    public static bool TryDecode(APIVersion mode, ReadOnlySpan<byte> stored, out RawValue value)
+    {
         switch (mode)
         {
             case APIVersion.V1:
-                return new RawValue(stored, 0);
+                value = new RawValue(stored, 0);
+                return true;
             case APIVersion.V1Ttl when stored.Length >= ExpiryBytes:
-                return new RawValue(stored[..^ExpiryBytes], BinaryPrimitives.ReadUInt64BigEndian(stored[^ExpiryBytes..]));
-            case APIVersion.V2 when stored is [.. var value, 0]:
-                return new RawValue(value, 0);
-            case APIVersion.V2 when stored is [.. var value, HasExpiry] && value.Length >= ExpiryBytes:
-                return new RawValue(value[..^ExpiryBytes], BinaryPrimitives.ReadUInt64BigEndian(value[^ExpiryBytes..]));
-            case APIVersion.V1Ttl or APIVersion.V2:
-                var flags = mode == APIVersion.V2 && !stored.IsEmpty
-                    ? $", flags {stored[^1]:x2}{((stored[^1] & IsDeleted) != 0 ? " (a deleted value, which is never stored)" : "")}"
-                    : "";
-                throw new CorruptionException(
-                    "data (default)", regionKey,
-                    $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: "
-                        + "another mode may have written them");
+                value = WithExpiry(stored);
+                return true;
+            case APIVersion.V2 when stored is [.. var rest, 0]:
+                value = new RawValue(rest, 0);
+                return true;
+            case APIVersion.V2 when stored is [.. var rest, HasExpiry] && rest.Length >= ExpiryBytes:
+                value = WithExpiry(rest);
+                return true;
             default:
-                throw Unknown(mode);
+                value = default;
+                return false;
         }
     }
+
+    private static RawValue WithExpiry(ReadOnlySpan<byte> bytes) =>
+        new(bytes[..^ExpiryBytes], BinaryPrimitives.ReadUInt64BigEndian(bytes[^ExpiryBytes..]));
 
     private static ArgumentOutOfRangeException Unknown(APIVersion mode) => new(nameof(mode), mode, "unknown API mode");
 }

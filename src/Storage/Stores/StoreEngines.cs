@@ -70,7 +70,7 @@ public sealed class StoreEngines : IDisposable
     public JournalEngine Journal { get; }
 
     /// <summary>The size of both engines' table files, in bytes. Write-ahead logs are not included.</summary>
-    public long FileBytes => Data.FileBytes + Journal.FileBytes;
+    public long FileBytes => Data.Files.TableBytes + Journal.Files.TableBytes;
 
     /// <summary>A copy of the identity of the store that owns the directory; null until <see cref="SetIdent"/>.</summary>
     public StoreIdent? Ident

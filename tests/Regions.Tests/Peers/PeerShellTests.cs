@@ -230,6 +230,20 @@ public sealed class PeerShellTests : IDisposable
         Assert.Null(Assert.Single(_host.Heartbeats).Statistics);
     }
 
+    [Fact]
+    public void Hibernating_leader_reports_the_size_that_its_store_has_counted_and_stays_asleep()
+    {
+        var host = HibernatingHost();
+        host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
+        host.TickFor(TimeSpan.FromSeconds(5));
+        host.Shell.Receive(new PeerMessage.Counted(Version: 2, default));
+        host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(2_000, 20)));
+        Assert.Equal(1_000ul, host.LastHibernation!.Heartbeat!.Statistics.ApproximateSize);
+        host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(300, 3)));
+        Assert.Equal(new RegionStatistics { ApproximateSize = 300, ApproximateKeys = 3 }, host.LastHibernation.Heartbeat.Statistics);
+        Assert.True(host.IsAsleep);
+    }
+
     private Host HibernatingHost() => new(_engines.Data, _start, hibernateAfterTicks: 20);
 
     private sealed class Decisions : List<RaftEvent>, IRegionEvents
@@ -401,7 +415,9 @@ public sealed class PeerShellTests : IDisposable
 
         public void RegionMerged(Region source, ulong preparedAt) => throw new NotSupportedException();
 
-        public void Slept(Hibernation hibernation) => IsAsleep = true;
+        public Hibernation? LastHibernation { get; private set; }
+
+        public void Slept(Hibernation hibernation) => (IsAsleep, LastHibernation) = (true, hibernation);
 
         public void Woke() => IsAsleep = false;
 

@@ -1,0 +1,219 @@
+using Akka.Actor;
+using Akka.Event;
+using TiKvActors.Protocol;
+using TiKvActors.Regions;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Space;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Raw;
+using TiKvActors.Storage.Stores;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>
+/// The actor <c>/user/tikv/space</c>. Runs the steps of a <see cref="Reclaimer"/> with pauses between them, and the compactions that
+/// administrators ask for. A step can take minutes, so it runs on a thread of its own, and is cancelled when the actor stops.
+/// </summary>
+internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
+{
+    private sealed class Work
+    {
+        public static readonly Work Instance = new();
+    }
+
+    /// <param name="Pause">The time until the next work.</param>
+    private sealed record Worked(TimeSpan Pause);
+
+    /// <summary>A compaction that an administrator has asked for is under way or has ended.</summary>
+    private sealed record Compacted(CompactStoreResponse State);
+
+    /// <summary>Short steps run one after the other for this long, because timers are too coarse for their pauses.</summary>
+    private static readonly TimeSpan _slice = TimeSpan.FromMilliseconds(50);
+
+    private readonly NodeState _node;
+    private readonly DiskSettings _settings;
+    private readonly Func<string, long> _freeSpace;
+    private readonly CancellationTokenSource _end = new();
+    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly Reclaimer _reclaimer;
+    private bool _isWorking;
+
+    /// <summary>The number of the last compaction that was asked for.</summary>
+    private ulong _wanted;
+
+    /// <summary>The state of the last compaction that has begun.</summary>
+    private CompactStoreResponse _compaction = new() { HasEnded = true };
+
+    // Only the working thread uses these.
+    private IEnumerator<ReclaimStep>? _round;
+    private TimeSpan _nextRoundAt;
+    private List<ReclaimStep> _compactionSteps = [];
+
+    public SpaceKeeper(NodeState node, DiskSettings settings, Func<string, long> freeSpace)
+    {
+        (_node, _settings, _freeSpace) = (node, settings, freeSpace);
+        _reclaimer = new Reclaimer(node.Engines, this, _end.Token);
+    }
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    /// <param name="freeSpace">Returns the free bytes on the disk that holds a directory.</param>
+    public static Props Props(NodeState node, DiskSettings settings, Func<string, long> freeSpace) =>
+        Akka.Actor.Props.Create(() => new SpaceKeeper(node, settings, freeSpace));
+
+    protected override void PreStart() => WorkAfter(_settings.ReclaimInterval);
+
+    protected override void PostStop() => _end.Cancel();
+
+    protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case Work:
+                WorkIfIdle();
+                break;
+            case Worked worked:
+                _isWorking = false;
+                WorkAfter(_wanted > _compaction.Number ? TimeSpan.Zero : worked.Pause);
+                break;
+            case Compacted compacted:
+                (_isWorking, _compaction) = (false, compacted.State);
+                WorkIfIdle();
+                break;
+            case CompactStoreRequest request:
+                Sender.Tell(Answer(request));
+                break;
+            case JobFailed failed:
+                // Errors of the disk don't get here. The node reopens the engines.
+                throw new PeerFailedException($"{failed.What} failed", failed.Cause);
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    /// <summary>
+    /// Returns the state of the caller's compaction. A new request makes a running compaction start again, because that may have passed
+    /// keys which were deleted since. So a later compaction answers for all earlier ones.
+    /// </summary>
+    private CompactStoreResponse Answer(CompactStoreRequest request)
+    {
+        if (_node.Services is null)
+            return new CompactStoreResponse { HasEnded = true, Error = "the store does not serve" };
+        var number = request.Number is 0 || request.Number > _wanted ? ++_wanted : request.Number;
+        if (number <= _compaction.Number)
+            return _compaction;
+        WorkIfIdle();
+        return new CompactStoreResponse { Number = number };
+    }
+
+    private void WorkAfter(TimeSpan pause) => Timers.StartSingleTimer("work", Work.Instance, pause);
+
+    private void WorkIfIdle()
+    {
+        if (_isWorking)
+            return;
+        _isWorking = true;
+        var compaction = _wanted > _compaction.Number ? new CompactStoreResponse { Number = _wanted } : _compaction.Clone();
+        Task.Factory
+            .StartNew<object>(
+                () => compaction.HasEnded ? Reclaim() : Compact(compaction),
+                _end.Token, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+            .PipeTo(Self, failure: e => new JobFailed("returning disk space", e));
+    }
+
+    // ---- on the working thread
+
+    private Worked Reclaim()
+    {
+        var (clock, pause) = (_node.Clock, TimeSpan.Zero);
+        for (var sliceEnd = clock.Now + _slice; clock.Now < sliceEnd;)
+        {
+            var began = clock.Now;
+            if (NextStep(began) is not { } step)
+                return new Worked(TimeSpan.FromTicks(Math.Max(pause.Ticks, (_nextRoundAt - clock.Now).Ticks)));
+            Try(step.Run);
+            pause += step.PauseRatio * (clock.Now - began);
+        }
+
+        return new Worked(pause < _settings.ReclaimInterval ? pause : _settings.ReclaimInterval);
+    }
+
+    /// <returns>Null if there is nothing to do before the next round.</returns>
+    private ReclaimStep? NextStep(TimeSpan now)
+    {
+        ReclaimStep? step = null;
+        Try(() =>
+        {
+            step = _round?.MoveNext() == true ? _round.Current : null;
+            if (step is { CanWait: false } || now < _nextRoundAt)
+                return;
+            // Run one step that can wait, so that the rounds' urgent steps can't hold these up for ever.
+            _nextRoundAt = now + _settings.ReclaimInterval;
+            _round = _reclaimer.Round().GetEnumerator();
+            step ??= _round.MoveNext() ? _round.Current : null;
+        });
+        return step;
+    }
+
+    /// <summary>Takes the next step of an administrator's compaction.</summary>
+    private Compacted Compact(CompactStoreResponse state)
+    {
+        var error = Try(() =>
+        {
+            if (state.Steps == 0)
+            {
+                // The rest of the round would work on sections that no longer exist.
+                (_round, _compactionSteps) = (null, _reclaimer.CompactEverything());
+                (state.Steps, state.BytesBefore) = ((uint)_compactionSteps.Count, (ulong)_reclaimer.UsedBytes);
+            }
+
+            _compactionSteps[(int)state.StepsDone++].Run();
+            state.BytesNow = (ulong)_reclaimer.UsedBytes;
+        });
+        // The other steps go on after a failure: they may fit into the free space, and make more.
+        state.Error = error ?? state.Error;
+        state.HasEnded = state.StepsDone == state.Steps;
+        if (state is { HasEnded: true, Error.Length: 0 })
+            _log.Compacted("all files", _node.Engines.Directory, (long)state.BytesBefore, (long)state.BytesNow);
+        return new Compacted(state);
+    }
+
+    /// <returns>Null if the work has succeeded, otherwise the error of the disk.</returns>
+    private string? Try(Action work)
+    {
+        try
+        {
+            work();
+            return null;
+        }
+        catch (Exception e) when (DiskErrors.Is(e) || e is StorageException or IOException or UnauthorizedAccessException)
+        {
+            _log.SpaceNotReturned(_node.Engines.Directory, e.Message);
+            return e.Message;
+        }
+    }
+
+    IReadOnlyList<Region>? IReclaimerHost.Regions => _node.Services?.Ranges.Owned;
+
+    RegionChanges IReclaimerHost.Changes => _node.Counters.Changes;
+
+    ExpiryRule IReclaimerHost.Expiry => _node.Services is { } services
+        ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore)
+        : default;
+
+    long IReclaimerHost.ReserveBytes => _settings.ReserveBytes;
+
+    long IReclaimerHost.FreeBytes() => _freeSpace(_node.Engines.Directory);
+
+    void IReclaimerHost.Counted(ulong regionId, ulong version, RangeSize size)
+    {
+        if (_node.Counters.IsLed(regionId))
+            _node.Services?.Router.Find(regionId)?.Tell(new PeerMessage.Counted(version, size), ActorRefs.NoSender);
+    }
+
+    void IReclaimerHost.Compacted(string what, long bytesBefore, long bytesAfter) =>
+        _log.Compacted(what, _node.Engines.Directory, bytesBefore, bytesAfter);
+}

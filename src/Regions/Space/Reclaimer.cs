@@ -1,0 +1,197 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Engines;
+using TiKvActors.Storage.Stores;
+
+namespace TiKvActors.Regions.Space;
+
+/// <summary>One step of a <see cref="Reclaimer"/>.</summary>
+/// <param name="PauseRatio">How long to pause afterwards, as a multiple of the time that the step took.</param>
+/// <param name="Run">
+/// Blocks on the disk. Throws the exceptions of the engines, and <see cref="StorageException"/> if there is too little free space. Later
+/// steps can run nevertheless.
+/// </param>
+/// <param name="CanWait">True if the next round may begin before this step and those after it have run.</param>
+internal sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = false);
+
+/// <summary>
+/// Returns the disk space of data that is gone. RocksDB does that only as a side effect of further writes, which a full disk refuses. The
+/// reclaimer works in rounds, on the store's own files: it writes nothing to Raft and wakes no region. See "Returning disk space" in
+/// docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on the disk, too. Not thread-safe.
+/// </summary>
+/// <param name="cancellationToken">Ends the running step soon, with an <see cref="OperationCanceledException"/>.</param>
+internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, CancellationToken cancellationToken)
+{
+    private const int UrgentPause = 2;
+    private const int BackgroundPause = 9;
+
+    /// <summary>Smaller write-ahead logs are not worth a flush.</summary>
+    private const long MinLogBytes = 4 << 20;
+
+    private const int RoundsBeforeRetry = 8;
+
+    /// <summary>Deletions in the journal don't change its files, so its garbage is also estimated at this interval.</summary>
+    private const int RoundsBetweenJournalEstimates = 4;
+
+    private readonly SpacePlan _plan = new();
+    private readonly Dictionary<EngineFiles, long> _logBytes = [];
+    private long _round;
+    private long _journalWritten;
+    private (long TableBytes, long GarbageBytes) _journal;
+
+    /// <summary>The size of the table files and write-ahead logs of both engines, in bytes.</summary>
+    public long UsedBytes => SizeOf(engines.Data.Files) + SizeOf(engines.Journal.Files);
+
+    private DataSpace Space => engines.Data.Space;
+
+    /// <summary>Returns the steps of the next round. Each must run before the next one is taken.</summary>
+    public IEnumerable<ReclaimStep> Round()
+    {
+        _round++;
+        var isFull = host.FreeBytes() < host.ReserveBytes;
+        Update();
+        // The journal comes first: nearly all of it is garbage, so it needs little room, and makes room for the rest.
+        yield return new(UrgentPause, () => FlushIfDue(engines.Journal.Files, isFull));
+        yield return new(UrgentPause, () => CompactJournalIfDue(isFull));
+        yield return new(UrgentPause, () => FlushIfDue(engines.Data.Files, isFull));
+
+        var due = _plan.Sections.ToLookup(section => section.UrgencyAt(Space.Expiry.Before, isFull));
+        foreach (var section in due[Urgency.Removed])
+            yield return new(UrgentPause, () => Survey(section));
+        foreach (var piece in _plan.FindPieces(engines.Data.Files.TableBytes, isFull))
+        {
+            if (piece.TrueForAll(s => s.RetryRound <= _round && (s.Survey!.GarbageBytes <= 0 || !Space.HasSnapshotBefore(s.Sequence))))
+                yield return new(UrgentPause, () => Compact(piece));
+        }
+
+        foreach (var section in due[Urgency.Written].Concat(due[Urgency.Unknown]))
+            yield return new(BackgroundPause, () => Survey(section), CanWait: true);
+    }
+
+    /// <summary>Returns steps that compact all files of both engines, whether they seem to have garbage or not.</summary>
+    public List<ReclaimStep> CompactEverything()
+    {
+        Update();
+        var (data, journal) = (engines.Data.Files, engines.Journal.Files);
+        List<Action> steps = [() => Rewrite(journal, engines.Journal.Compact), () => Rewrite(data, Space.CompactLocal)];
+        var (start, bytes) = (ByteString.Empty, 0L);
+        foreach (var section in _plan.Sections)
+        {
+            section.SurveyAgain();
+            bytes += Space.FileBytes(section.Start, section.End);
+            if (bytes < SpacePlan.PieceBytes && !section.End.IsEmpty)
+                continue;
+            var from = start;
+            steps.Add(() => Rewrite(data, mustStop => Space.Compact(from, section.End, mustStop)));
+            (start, bytes) = (section.End, 0);
+        }
+
+        return steps.ConvertAll(step => new ReclaimStep(PauseRatio: 0, step));
+    }
+
+    private static long SizeOf(EngineFiles files) => files.TableBytes + files.LogBytes;
+
+    private void Update()
+    {
+        if (host.Regions is not { } regions)
+            return;
+        Space.Expiry = host.Expiry;
+        _plan.Update(regions, host.Changes.Take(), Space.TakeDeletedRanges());
+    }
+
+    private void FlushIfDue(EngineFiles files, bool isDiskFull)
+    {
+        var (before, bytes) = (_logBytes.GetValueOrDefault(files), files.LogBytes);
+        _logBytes[files] = bytes;
+        // The logs are smaller than before if there was a flush in the meantime.
+        if (bytes < MinLogBytes || !(isDiskFull || Section.HasCalmed(bytes >= before ? bytes - before : bytes, bytes)))
+            return;
+        CheckRoom(files);
+        files.Flush();
+        _logBytes[files] = 0;
+    }
+
+    private void CompactJournalIfDue(bool isDiskFull)
+    {
+        var journal = engines.Journal;
+        var (tableBytes, written) = (journal.Files.TableBytes, journal.Statistics.Bytes);
+        (var recent, _journalWritten) = (written - _journalWritten, written);
+        if (!SpacePlan.IsWorthCompacting(tableBytes, tableBytes, tableBytes, isDiskFull))
+            return;
+        if (tableBytes != _journal.TableBytes || _round % RoundsBetweenJournalEstimates == 0)
+            _journal = (tableBytes, journal.EstimateGarbage());
+        if (!SpacePlan.IsWorthCompacting(_journal.GarbageBytes, tableBytes, tableBytes, isDiskFull)
+            || !(isDiskFull || Section.HasCalmed(recent, _journal.GarbageBytes)))
+            return;
+        _journal.GarbageBytes = 0;
+        var before = SizeOf(journal.Files);
+        Rewrite(journal.Files, journal.Compact);
+        host.Compacted("the journal", before, SizeOf(journal.Files));
+    }
+
+    private void Survey(Section section)
+    {
+        try
+        {
+            section.Surveyed(Space.Survey(section.Start, section.End, section.HasDeletions, cancellationToken));
+        }
+        catch (Exception e) when (DiskErrors.Is(e))
+        {
+            // Leave the section alone until it changes. A compaction that meets the same error would stop the engine.
+            section.Surveyed(new RangeSurvey { IsFailed = true });
+            throw;
+        }
+
+        ReportSize(section);
+    }
+
+    private void Compact(List<Section> piece)
+    {
+        var (files, start, end) = (engines.Data.Files, piece[0].Start, piece[^1].End);
+        var before = SizeOf(files);
+        // This has an effect only if the compaction fails.
+        piece.ForEach(section => section.RetryRound = _round + RoundsBeforeRetry);
+        Rewrite(files, mustStop => Space.Compact(start, end, mustStop));
+        foreach (var section in piece)
+        {
+            section.Compacted();
+            // A peer that has become the leader since the survey has counted the garbage in its estimate.
+            ReportSize(section);
+        }
+
+        host.Compacted($"the keys from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)}", before, SizeOf(files));
+    }
+
+    private void ReportSize(Section section)
+    {
+        if (section is { RegionId: not 0, MaxSize: { } size })
+            host.Counted(section.RegionId, section.Version, size + host.Changes.Of(section.RegionId).Stored);
+    }
+
+    /// <summary>Flushes an engine and runs a compaction. Stops it before it fills the disk, which would stop the store.</summary>
+    /// <param name="compact">Runs the compaction, and returns false if its argument has told it to stop.</param>
+    private void Rewrite(EngineFiles files, Func<Func<bool>, bool> compact)
+    {
+        var floor = CheckRoom(files);
+        files.Flush();
+        if (compact(() => cancellationToken.IsCancellationRequested || host.FreeBytes() < floor))
+            return;
+        cancellationToken.ThrowIfCancellationRequested();
+        throw NoRoom();
+    }
+
+    /// <summary>Checks that there is room for a flush.</summary>
+    /// <returns>The free space that must remain for the engines' other writes, in bytes.</returns>
+    private long CheckRoom(EngineFiles files)
+    {
+        var free = host.FreeBytes();
+        var floor = Math.Min(free, host.ReserveBytes) / 4;
+        return free - files.BufferedBytes >= floor ? floor : throw NoRoom();
+    }
+
+    private StorageException NoRoom() => new(
+        $"the disk of {engines.Directory} has too little free space to rewrite the remaining data: "
+            + "delete more keys, free some space, or make the disk larger");
+}

@@ -1,0 +1,129 @@
+using Google.Protobuf;
+using TiKvActors.Storage.Data;
+
+namespace TiKvActors.Regions.Space;
+
+/// <summary>How soon a <see cref="Section"/> should be surveyed. A higher value is more urgent.</summary>
+internal enum Urgency
+{
+    None,
+
+    /// <summary>The store knows nothing about the section, because it has just started.</summary>
+    Unknown,
+
+    /// <summary>Rows were written. They may have replaced others, or may expire.</summary>
+    Written,
+
+    /// <summary>Rows were deleted or have expired.</summary>
+    Removed,
+}
+
+/// <summary>
+/// The key range of one of a store's regions, or a range between them, with what the store knows about the garbage there. Has no clock and
+/// reads nothing.
+/// </summary>
+/// <param name="regionId">0 for a range that belongs to no region of the store.</param>
+/// <param name="version">The version of the region's epoch.</param>
+/// <param name="isNew">False if the store had the range when it started.</param>
+internal sealed class Section(ulong regionId, ulong version, ByteString start, ByteString end, bool isNew)
+{
+    /// <summary>So few bytes are read in a moment, so that every deletion is worth a survey.</summary>
+    private const long SmallBytes = 1 << 20;
+
+    // What has happened since the last survey.
+    private RowChanges _changes;
+    private long _recentBytes;
+    private long _deletedBytes;
+    private bool _hasDeletedRange;
+
+    /// <summary>Whether some of the garbage is newer than <see cref="Sequence"/>, so that a snapshot may keep it.</summary>
+    private bool _hasNewerGarbage;
+    private bool _mustSurvey;
+
+    public ulong RegionId => regionId;
+
+    public ulong Version => version;
+
+    public ByteString Start => start;
+
+    /// <summary>Exclusive; empty: no upper bound.</summary>
+    public ByteString End => end;
+
+    /// <summary>The result of the last survey, without the garbage that was compacted since; null before the first one.</summary>
+    public RangeSurvey? Survey { get; private set; }
+
+    /// <summary>A compaction is of no use while there are snapshots from before this sequence number.</summary>
+    public ulong Sequence { get; private set; }
+
+    /// <summary>The first round in which a compaction that has failed is tried again.</summary>
+    public long RetryRound { get; set; }
+
+    public bool HasDeletions => _hasDeletedRange || _changes.DeletedRows > 0;
+
+    /// <summary>The most that the section can have had at the beginning of this round; null if it is not known.</summary>
+    public RangeSize? MaxSize => Survey is { IsFailed: false } last ? last.Live + _changes.Stored : null;
+
+    /// <summary>
+    /// Returns whether writing has come to an end, or has gone on for so long that waiting for its end is pointless. Until then RocksDB
+    /// flushes and compacts by itself.
+    /// </summary>
+    /// <param name="recentBytes">What was written in the last round.</param>
+    /// <param name="waitingBytes">What has accumulated in all rounds.</param>
+    public static bool HasCalmed(long recentBytes, long waitingBytes) => recentBytes * 10 <= waitingBytes;
+
+    /// <summary>Notes the writes of the last round. Called in every round.</summary>
+    public void Written(RowChanges changes)
+    {
+        _changes += changes;
+        _recentBytes = changes.Stored.Bytes;
+    }
+
+    /// <param name="bytes">See <see cref="DeletedRange.Bytes"/>.</param>
+    public void RangeDeleted(long bytes)
+    {
+        _hasDeletedRange = true;
+        _deletedBytes += bytes;
+    }
+
+    /// <param name="expiredBefore">Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.</param>
+    /// <param name="isDiskFull">On a full disk, every removed row counts.</param>
+    public Urgency UrgencyAt(long expiredBefore, bool isDiskFull)
+    {
+        var isCalm = HasCalmed(_recentBytes, _changes.Stored.Bytes);
+        if (Survey is not { } last)
+        {
+            return _hasDeletedRange || (isDiskFull && HasDeletions) ? Urgency.Removed
+                : !isCalm ? Urgency.None
+                : isNew || _changes != default ? Urgency.Written : Urgency.Unknown;
+        }
+
+        if ((isDiskFull ? last.FirstExpiry : last.PartExpiry) < expiredBefore
+            || (HasDeletions && (isDiskFull || last.Live.Bytes < SmallBytes || _changes.DeletedRows >= last.RowsOfPart))
+            || (_hasDeletedRange && _deletedBytes * RangeSurvey.Parts >= last.FileBytes))
+            return Urgency.Removed;
+        var (stored, rows) = (_changes.Stored, _changes.Stored.Rows + _changes.DeletedRows);
+        var hasChanged = stored.Rows > 0 && (rows >= last.RowsOfPart || stored.Bytes * RangeSurvey.Parts >= last.Live.Bytes);
+        return _mustSurvey || (hasChanged && isCalm) ? Urgency.Written : Urgency.None;
+    }
+
+    public void Surveyed(RangeSurvey survey)
+    {
+        // Keep the older number. Otherwise a section that keeps changing would wait for one snapshot after the other.
+        _hasNewerGarbage = Survey is { GarbageBytes: >= SmallBytes };
+        if (!_hasNewerGarbage)
+            Sequence = survey.Sequence;
+        Survey = survey;
+        (_changes, _deletedBytes, _hasDeletedRange, _mustSurvey, RetryRound) = (default, 0, false, false, 0);
+    }
+
+    public void Compacted()
+    {
+        if (Survey is not { } last)
+            return;
+        _mustSurvey |= _hasNewerGarbage;
+        Survey = last with { FileBytes = last.FileBytes - Math.Clamp(last.GarbageBytes, 0, last.FileBytes), GarbageBytes = 0 };
+    }
+
+    /// <summary>Has the section surveyed again, because a compaction may have removed rows of which the store didn't know.</summary>
+    public void SurveyAgain() => _mustSurvey = true;
+}

@@ -1,0 +1,120 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+
+namespace TiKvActors.Regions.Space;
+
+/// <summary>
+/// Divides all keys into the sections of a store, and decides which of them to compact. Not durable: a store that starts surveys each
+/// section once. Does no I/O; not thread-safe.
+/// </summary>
+internal sealed class SpacePlan
+{
+    /// <summary>The size of table files at which a piece ends. A compaction needs free space for what is left of its piece.</summary>
+    public const long PieceBytes = 128L << 20;
+
+    private const long MinGarbageBytes = 1 << 20;
+
+    private List<Section> _sections = [];
+
+    /// <summary>All sections, in the order of their keys. They cover all keys.</summary>
+    public IReadOnlyList<Section> Sections => _sections;
+
+    /// <summary>Returns whether freeing so many bytes is worth rewriting table files of this size.</summary>
+    /// <param name="engineBytes">The size of all table files of the engine.</param>
+    public static bool IsWorthCompacting(long garbageBytes, long fileBytes, long engineBytes, bool isDiskFull) =>
+        HasMuchGarbage(garbageBytes, fileBytes, isDiskFull)
+        // However small a range is, its compaction rewrites whole files on every level. A larger engine has more levels.
+        && garbageBytes >= (isDiskFull ? MinGarbageBytes : Math.Clamp(engineBytes / 64, MinGarbageBytes, 16 * MinGarbageBytes));
+
+    private static bool HasMuchGarbage(long garbageBytes, long fileBytes, bool isDiskFull) =>
+        garbageBytes * (isDiskFull ? 20 : 5) >= fileBytes;
+
+    /// <summary>Begins a round with what has happened since the last one.</summary>
+    /// <param name="regions">The regions whose rows are on the store, in any order.</param>
+    public void Update(IEnumerable<Region> regions, IReadOnlyDictionary<ulong, RowChanges> changes, IEnumerable<DeletedRange> deleted)
+    {
+        var known = _sections.ToDictionary(s => (s.RegionId, s.Version, s.Start, s.End));
+        _sections = [.. Divide(regions).Select(
+            s => known.GetValueOrDefault(s) ?? new Section(s.RegionId, s.Version, s.Start, s.End, isNew: known.Count > 0))];
+        foreach (var section in _sections)
+            section.Written(changes.GetValueOrDefault(section.RegionId));
+        foreach (var range in deleted)
+        {
+            for (var i = IndexOf(range.Start); i < _sections.Count && IsBefore(_sections[i].Start, range.End); i++)
+                _sections[i].RangeDeleted(range.Bytes);
+        }
+    }
+
+    /// <summary>
+    /// Returns the runs of adjacent sections that are worth a compaction. Small sections share their table files, so they count together.
+    /// </summary>
+    /// <inheritdoc cref="IsWorthCompacting"/>
+    public List<List<Section>> FindPieces(long engineBytes, bool isDiskFull)
+    {
+        var pieces = new List<List<Section>>();
+        for (var next = 0; next < _sections.Count;)
+        {
+            var first = next;
+            long garbage = 0, files = 0;
+            while (next < _sections.Count && files < PieceBytes && _sections[next].Survey is { IsFailed: false } survey
+                && HasMuchGarbage(garbage + survey.GarbageBytes, files + survey.FileBytes, isDiskFull)
+                && (next > first || survey.GarbageBytes > 0))
+            {
+                (garbage, files) = (garbage + survey.GarbageBytes, files + survey.FileBytes);
+                next++;
+            }
+
+            if (next == first)
+            {
+                next++;
+            }
+            else if (IsWorthCompacting(garbage, files, engineBytes, isDiskFull))
+            {
+                var last = _sections.FindLastIndex(next - 1, s => s.Survey!.GarbageBytes > 0);
+                pieces.Add(_sections[first..(last + 1)]);
+            }
+        }
+
+        return pieces;
+    }
+
+    private static IEnumerable<(ulong RegionId, ulong Version, ByteString Start, ByteString End)> Divide(IEnumerable<Region> regions)
+    {
+        var from = ByteString.Empty;
+        foreach (var region in regions.OrderBy(r => r.StartKey, Comparer<ByteString>.Create(KeyRanges.Compare)))
+        {
+            var order = KeyRanges.Compare(from, region.StartKey);
+            // Sections must not overlap, whatever state a split or a snapshot is in. The next round sees the result.
+            if (order > 0)
+                continue;
+            if (order < 0)
+                yield return (0, 0, from, region.StartKey);
+            yield return (region.Id, region.RegionEpoch.Version, region.StartKey, region.EndKey);
+            if (region.EndKey.IsEmpty)
+                yield break;
+            from = region.EndKey;
+        }
+
+        yield return (0, 0, from, ByteString.Empty);
+    }
+
+    private static bool IsBefore(ByteString key, ByteString end) => end.IsEmpty || KeyRanges.Compare(key, end) < 0;
+
+    /// <summary>Returns the index of the section that contains a key.</summary>
+    private int IndexOf(ByteString key)
+    {
+        int low = 0, high = _sections.Count - 1;
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            if (IsBefore(key, _sections[middle].End))
+                high = middle;
+            else
+                low = middle + 1;
+        }
+
+        return low;
+    }
+}

@@ -1,0 +1,139 @@
+using System.Globalization;
+using RocksDbSharp;
+
+namespace TiKvActors.Storage.Engines;
+
+/// <summary>
+/// The files of one engine: how large they are, and the flushes and compactions that make them smaller. All members block on the disk.
+/// Thread-safe, but only one compaction may run at a time.
+/// </summary>
+public sealed class EngineFiles
+{
+    /// <summary>RocksDB's <c>kForceOptimized</c>: rewrites the lowest level, too, except for files that the same call has made.</summary>
+    private const byte RewriteBottommostLevel = 3;
+
+    private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromMilliseconds(20);
+
+    private readonly RocksDb _db;
+    private readonly UseGate _gate;
+    private readonly string _path;
+    private readonly IReadOnlyList<ColumnFamilyHandle> _families;
+
+    internal EngineFiles(RocksDb db, UseGate gate, string path, IReadOnlyList<ColumnFamilyHandle> families) =>
+        (_db, _gate, _path, _families) = (db, gate, path, families);
+
+    /// <summary>The size of the table files, in bytes.</summary>
+    public long TableBytes => _families.Sum(TableBytesOf);
+
+    /// <summary>The size of the write-ahead logs, in bytes.</summary>
+    /// <exception cref="IOException">The directory can't be read.</exception>
+    public long LogBytes => new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(log => log.Exists ? log.Length : 0);
+
+    /// <summary>The size of the write buffers, in bytes. A flush writes at most about this much.</summary>
+    public long BufferedBytes => _families.Sum(family => Number("rocksdb.cur-size-all-mem-tables", family));
+
+    private long BackgroundErrors => Number("rocksdb.background-errors", _families[0]);
+
+    /// <summary>Writes all write buffers to table files, so that RocksDB deletes the write-ahead logs.</summary>
+    /// <exception cref="RocksDbException">The disk failed. So will the engine's next write.</exception>
+    public void Flush()
+    {
+        var options = new FlushOptions();
+        _gate.Enter();
+        try
+        {
+            foreach (var family in _families)
+                Native.Instance.rocksdb_flush_cf(_db.Handle, options.Handle, family.Handle);
+        }
+        finally
+        {
+            _gate.Exit();
+            GC.KeepAlive(options);
+        }
+    }
+
+    internal long TableBytesOf(ColumnFamilyHandle family) => Number("rocksdb.total-sst-files-size", family);
+
+    /// <summary>Returns a numeric property of RocksDB; 0 if it has no value.</summary>
+    internal long Number(string property, ColumnFamilyHandle family)
+    {
+        _gate.Enter();
+        try
+        {
+            return long.Parse(_db.GetProperty(property, family) ?? "0", CultureInfo.InvariantCulture);
+        }
+        finally
+        {
+            _gate.Exit();
+        }
+    }
+
+    /// <inheritdoc cref="RocksDbExtensions.ApproximateSize"/>
+    internal long SizeOf(ColumnFamilyHandle family, byte[] start, byte[] end, SizeApproximationFlags include)
+    {
+        _gate.Enter();
+        try
+        {
+            return (long)_db.ApproximateSize(family, start, end, include);
+        }
+        finally
+        {
+            _gate.Exit();
+        }
+    }
+
+    /// <summary>
+    /// Rewrites the table files that have keys between two bounds, without the rows that are deleted or overwritten. The new files are
+    /// written before the old ones are deleted. Rows that a snapshot can see stay.
+    /// </summary>
+    /// <param name="mustStop">Called on the caller's thread, many times a second. True ends the compaction.</param>
+    /// <returns>False if the compaction was stopped.</returns>
+    /// <exception cref="StorageException">The compaction failed.</exception>
+    internal bool Compact(ColumnFamilyHandle family, byte[] start, byte[] end, Func<bool> mustStop)
+    {
+        // The call in RocksDB's C API reports no errors.
+        var errors = BackgroundErrors;
+        if (!CompactOnThread(family, start, end, mustStop))
+            return false;
+        if (BackgroundErrors > errors)
+            throw new StorageException($"a compaction in {_path} failed: the disk is full or fails, or a table file is damaged");
+        return true;
+    }
+
+    private bool CompactOnThread(ColumnFamilyHandle family, byte[] start, byte[] end, Func<bool> mustStop)
+    {
+        var native = Native.Instance;
+        _gate.Enter();
+        var options = native.rocksdb_compactoptions_create();
+        native.rocksdb_compactoptions_set_bottommost_level_compaction(options, RewriteBottommostLevel);
+        var call = new Thread(() => native.rocksdb_compact_range_cf_opt(
+            _db.Handle, family.Handle, options, start, (nuint)start.Length, end, (nuint)end.Length))
+        {
+            IsBackground = true,
+            Name = "compaction",
+        };
+        try
+        {
+            call.Start();
+            while (!call.Join(_stopCheckInterval))
+            {
+                if (mustStop())
+                    return false;
+            }
+
+            return true;
+        }
+        finally
+        {
+            if (call.IsAlive)
+            {
+                native.rocksdb_disable_manual_compaction(_db.Handle);
+                call.Join();
+                native.rocksdb_enable_manual_compaction(_db.Handle);
+            }
+
+            native.rocksdb_compactoptions_destroy(options);
+            _gate.Exit();
+        }
+    }
+}
