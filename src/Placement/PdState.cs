@@ -62,6 +62,7 @@ internal sealed class PdState
     private readonly StoreRegistry _registry;
     private readonly RegionTracker _tracker;
     private readonly GcPlanner _gc;
+    private readonly UnsafeRecovery _recovery;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
     /// <param name="metaMembers">Returns the current members of the meta group.</param>
@@ -107,7 +108,7 @@ internal sealed class PdState
         On<ListSchedulersRequest, ListSchedulersResponse>(Needs.Bootstrap, schedulers.List);
         On<ChangeSchedulerRequest, ChangeSchedulerResponse>(Needs.Bootstrap, schedulers.Change);
 
-        _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, _controller);
+        _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
         _registry = new StoreRegistry(_cluster, _ids, _stores, _removal);
         On<PutStoreRequest, PutStoreResponse>(Needs.ClusterId, _registry.Put);
         On<StoreHeartbeatRequest, StoreHeartbeatResponse>(Needs.ClusterId, _registry.Heartbeat);
@@ -154,9 +155,9 @@ internal sealed class PdState
         On<UpdateGCSafePointRequest, UpdateGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateGcSafePoint);
         On<UpdateServiceGCSafePointRequest, UpdateServiceGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateService);
 
-        var recovery = new UnsafeRecovery(_cluster, _ids, _stores, Regions, _replicas);
-        On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, recovery.Recover);
-        On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, recovery.ReportPeers);
+        _recovery = new UnsafeRecovery(_cluster, _ids, _stores, Regions, _replicas);
+        On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
+        On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
 
         // Not persisted: regions repeat their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
@@ -296,7 +297,7 @@ internal sealed class PdState
         if (!IsServing || !_cluster.IsBootstrapped)
             return [];
         _removal.Watch(now);
-        return _coordinator.Run(now, wall, random);
+        return _coordinator.Run(now, wall, _recovery.IsUnderWay(now), random);
     }
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>

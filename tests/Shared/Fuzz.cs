@@ -14,7 +14,7 @@ internal static class Fuzz
     public static int Seed { get; } =
         int.Parse(Environment.GetEnvironmentVariable("TKV_SEED") ?? "1", System.Globalization.CultureInfo.InvariantCulture);
 
-    private static readonly TimeSpan _time =
+    public static TimeSpan Time { get; } =
         TimeSpan.FromSeconds(
             int.Parse(Environment.GetEnvironmentVariable("TKV_FUZZ_SECONDS") ?? "1", System.Globalization.CultureInfo.InvariantCulture));
 
@@ -27,7 +27,7 @@ internal static class Fuzz
             decode(bytes);
         var watch = Stopwatch.StartNew();
         var runs = 0;
-        for (; runs < FewestRuns || watch.Elapsed < _time; runs++)
+        for (; runs < FewestRuns || watch.Elapsed < Time; runs++)
         {
             var bytes = mutations.Next();
             var before = GC.GetAllocatedBytesForCurrentThread();

@@ -40,20 +40,19 @@ internal static class ReplicateCommand
     /// <param name="patience">How long to wait for the next sign of progress.</param>
     private static async Task WaitAsync(AdminApi admin, Output output, TimeSpan patience, CancellationToken cancellation)
     {
-        var (told, since) = ("", TimeProvider.System.GetTimestamp());
+        var (told, progress) = ("", new Progress(patience, TimeProvider.System));
         while (true)
         {
             var now = await admin.GetReplicationAsync(cancellation);
-            if (Progress(now) is var progress && progress != told)
+            if (Describe(now) is var text && text != told)
             {
-                output.Message(told = progress);
+                output.Message(told = text);
                 output.Flush();
-                since = TimeProvider.System.GetTimestamp();
             }
 
             if (now.Incomplete == 0)
                 return;
-            if (TimeProvider.System.GetElapsedTime(since) > patience)
+            if (progress.HasStalled(now.Incomplete))
             {
                 throw new CommandException(ExitCode.Failed, $"not complete yet; PD continues in the background: {told}");
             }
@@ -62,7 +61,7 @@ internal static class ReplicateCommand
         }
     }
 
-    private static string Progress(Replication now) =>
+    private static string Describe(Replication now) =>
         $"{now.Regions - now.Incomplete} of {now.Regions} regions have "
             + $"{now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
 }

@@ -27,7 +27,8 @@ internal static class UnsafeCommand
             "recover",
             "Recover regions that lost the majority of their replicas with destroyed stores\n\n"
                 + "The remaining replicas go on alone. Writes that only the destroyed stores had are lost.\n"
-                + "The command shows what it would do and asks first. It can be interrupted and repeated.\n\n"
+                + "The command shows what it would do and asks first. It can be interrupted and repeated.\n"
+                + "It fails if it makes no progress for the time of --timeout.\n\n"
                 + "Example: ./tkv ctl unsafe recover 4 5") { ids, _yes };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
         {
@@ -91,7 +92,7 @@ internal static class UnsafeCommand
 
         private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)
         {
-            var (told, since) = ("", TimeProvider.System.GetTimestamp());
+            var (told, progress) = ("", new Progress(patience, TimeProvider.System));
             while (true)
             {
                 var now = await admin.RecoverRegionsAsync(storeIds, isConfirmed, fills, cancellation);
@@ -99,21 +100,20 @@ internal static class UnsafeCommand
                     _recovered.TryAdd(region.Region.Id, region);
                 if (isDone(now))
                     return now;
-                if (Progress(now, fills) is var progress && progress != told)
+                if (Describe(now, fills) is var text && text != told)
                 {
-                    output.Message(told = progress);
+                    output.Message(told = text);
                     output.Flush();
-                    since = TimeProvider.System.GetTimestamp();
                 }
 
-                if (TimeProvider.System.GetElapsedTime(since) > patience)
+                if (progress.HasStalled(now.WaitsForStores.Count, now.Regions.Count, now.LostRanges.Count, now.WithoutLeader))
                     throw new CommandException(
                         ExitCode.Failed, $"no progress for {patience.TotalSeconds:0} s: {told}. Repeat the command to go on");
                 await Task.Delay(_pollInterval, cancellation);
             }
         }
 
-        private static string Progress(RegionRecovery now, bool fills) => now.WaitsForStores.Count > 0
+        private static string Describe(RegionRecovery now, bool fills) => now.WaitsForStores.Count > 0
             ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
             : $"{Count(now.Regions.Count, "region")} without a majority, {now.WithoutLeader} more without a leader"
                 + (fills ? $", {Count(now.LostRanges.Count, "empty region")} to create" : "");

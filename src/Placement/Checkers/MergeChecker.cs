@@ -78,7 +78,9 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             return "PD merges no regions, because merge-schedule-limit is 0";
         if (view.Stores.Uptime(view.Now) < config.SplitMergeInterval)
             return "PD merges no regions until it has run for split-merge-interval, because it does not know earlier splits";
-        return WhyNotReady(info, view) is { Length: > 0 } why ? $"the region does not merge: {why}" : "";
+        return WhyNotReady(info, view) is { Length: > 0 } why ? $"the region does not merge: {why}"
+            : new ReplicaChecker(view).Check(info) is { } repair ? $"the region does not merge: {repair.Reason}"
+            : "";
     }
 
     /// <summary>Returns why the region can't take part in a merge now; empty if it can.</summary>

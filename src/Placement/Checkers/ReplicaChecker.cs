@@ -31,6 +31,28 @@ internal sealed class ReplicaChecker(ClusterView view)
         return goal is { Learners.Count: 0 } ? goal with { Learners = [.. learners.Except(goal.Stores)] } : goal;
     }
 
+    /// <summary>
+    /// Returns whether isolation-level would leave no store that can take the region's voter from this one. Stores that are silent or full
+    /// count, because they may recover.
+    /// </summary>
+    public bool IsolationNeeds(RegionInfo info, ulong storeId)
+    {
+        var (rules, voters) = (view.RulesOf(info.Region), info.Voters.ToList());
+        if (!voters.Contains(storeId))
+            return false;
+        var needed = view.WantedVoters(rules) is > 0 and var wanted ? Math.Min(wanted, voters.Count) : voters.Count;
+        var others = view.Stores.All.Where(s => s.State == StoreState.Up && s.Id != storeId && view.Stores.Satisfies(s.Id, rules.Voters))
+            .Select(s => s.Id).ToList();
+        var chosen = voters.Intersect(others).ToList();
+        foreach (var id in others.Except(voters))
+        {
+            if (chosen.Count < needed && !view.SharesIsolation(id, chosen))
+                chosen.Add(id);
+        }
+
+        return chosen.Count < needed && others.Count >= needed;
+    }
+
     private RegionGoal? CheckVoters(RegionInfo info, RegionRules rules, List<ulong> voters, List<ulong> learners)
     {
         var region = info.Region;
@@ -93,7 +115,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is one.
         chosen.AddRange(wantedLearners.Where(id => view.IsUp(id) && view.Stores.Satisfies(id, rule) && !view.SharesIsolation(id, chosen))
             .Take(needed - chosen.Count));
-        var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, rule);
+        var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, rule, staying);
         var leaving = voters.Except(staying).ToList();
         // Voters that can't be replaced yet stay, at first those that are alive.
         chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsAlive(id, view.Now)).Take(needed - chosen.Count));
@@ -107,10 +129,17 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>Returns why no store can take a new peer of the region, and the way out.</summary>
-    private string WhyNoStore(Region region, PlacementRule? rule) =>
-        view.WhyNoSpace(region, view.UpStores.Where(id => view.Stores.Satisfies(id, rule))) is { Length: > 0 } full
+    /// <param name="others">The stores of the other peers with the same role.</param>
+    private string WhyNoStore(Region region, PlacementRule? rule, List<ulong> others)
+    {
+        var free = view.UpStores.Where(id => view.Stores.Satisfies(id, rule) && region.Peers.All(p => p.StoreId != id)).ToList();
+        if (free.Count == 0)
+            return $"every store that is up {Allowed(rule)}already has a peer of the region: start another store";
+        return view.WhyNoSpace(region, free.Where(id => !view.SharesIsolation(id, others))) is { Length: > 0 } full
             ? full
-            : $"every store that is up {Allowed(rule)}already has a peer of the region: start another store";
+            : $"every store that is up {Allowed(rule)}{view.IsolationConflict}: "
+                + $"start a store in a {view.Config.IsolationLevel} that has none";
+    }
 
     private static string Allowed(PlacementRule? rule) =>
         rule is { Constraints.Count: > 0 } ? $"and that placement rule {rule.Id} allows " : "";
@@ -140,7 +169,7 @@ internal sealed class ReplicaChecker(ClusterView view)
                 return goal with { Stores = [.. others, other], Learners = [.. learners, id], OriginalStores = staying, IsRepair = false };
         }
 
-        return goal with { WaitReason = WhyNoStore(info.Region, rule) };
+        return goal with { WaitReason = WhyNoStore(info.Region, rule, learners) };
     }
 
     /// <summary>

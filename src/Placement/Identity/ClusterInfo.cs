@@ -48,7 +48,7 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
 
     public void ChooseKeyKind(ChooseKeyKindRequest request, PdCall<ChooseKeyKindResponse> call)
     {
-        if (ApiVersion != APIVersion.V1 || request.KeyKind == KeyKind.Unknown)
+        if (ApiVersion != APIVersion.V1 || request.KeyKind == KeyKind.Unknown || !Enum.IsDefined(request.KeyKind))
         {
             call.Fail(ErrorType.InvalidValue, "the kind of keys can be chosen only in API mode v1, and must be raw or transactional");
             return;

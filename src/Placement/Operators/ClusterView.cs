@@ -92,7 +92,8 @@ internal sealed class ClusterView(
     private double ShareOf(ulong storeId) => stores.PolicyOf(storeId).RegionWeight
         * (stores.StatsOf(storeId) is { Capacity: > 0 and var capacity } ? capacity / MeanCapacity : 1);
 
-    private static double Score(double amount, double share) => share > 0 ? amount / share : amount > 0 ? HighestScore : 0;
+    private static double Score(double amount, double share) =>
+        share > 0 ? Math.Clamp(amount / share, -HighestScore, HighestScore) : amount > 0 ? HighestScore : 0;
 
     private double MeanCapacity => _meanCapacity > 0 ? _meanCapacity : _meanCapacity = UpStores
         .Select(id => (double)(stores.StatsOf(id)?.Capacity ?? 0)).Where(c => c > 0).DefaultIfEmpty(1).Average();
@@ -153,12 +154,24 @@ internal sealed class ClusterView(
 
     // ---- Placement rules
 
-    /// <summary>Returns whether the region may move or merge now. <see cref="WhyNotMovable"/> has the conditions.</summary>
+    /// <summary>Returns whether the region's leader may move now. <see cref="WhyLeaderStays"/> has the conditions.</summary>
+    public bool IsLeaderMovable(RegionInfo info) => WhyLeaderStays(info).Length == 0;
+
+    /// <summary>
+    /// Returns why no scheduler can transfer the region's leader now; empty if one can. A transfer needs only the old and the new leader,
+    /// so the state of the other peers doesn't matter.
+    /// </summary>
+    public string WhyLeaderStays(RegionInfo info) =>
+        info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now) ? "its leader has not reported"
+        : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
+        : info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter) ? "its peers are changing"
+        : "";
+
+    /// <summary>Returns whether the region's peers may move or merge now. <see cref="WhyNotMovable"/> has the conditions.</summary>
     public bool IsMovable(RegionInfo info) => WhyNotMovable(info).Length == 0;
 
     public string WhyNotMovable(RegionInfo info) =>
-        info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now) ? "its leader has not reported"
-        : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
+        WhyLeaderStays(info) is { Length: > 0 } why ? why
         : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge
             ? $"region {merge.Goal.RegionId} merges into it"
         : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
@@ -246,4 +259,8 @@ internal sealed class ClusterView(
         var units = config.LocationLabels.TakeWhile(label => label != config.IsolationLevel).Append(config.IsolationLevel).ToList();
         return others.Any(other => units.TrueForAll(u => stores.LabelOf(storeId, u) == stores.LabelOf(other, u)));
     }
+
+    /// <summary>The end of a sentence about a store that <see cref="SharesIsolation"/> with another replica.</summary>
+    public string IsolationConflict =>
+        $"is in the {config.IsolationLevel} of another replica, and isolation-level allows only one in each {config.IsolationLevel}";
 }

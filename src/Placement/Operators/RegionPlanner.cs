@@ -75,6 +75,12 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         return goal.Leader == 0 || goal.Leader == leader.StoreId ? RegionStep.Done : Transfer(region, pending, goal.Leader, now);
     }
 
+    /// <summary>Returns the step that moves the leadership to a store that the goal keeps and that may lead; null if none can.</summary>
+    public RegionStep? HandOver(Region region, IReadOnlyCollection<Peer> pending, RegionGoal goal, TimeSpan now) =>
+        Successors(region, pending, goal.Stores, goal.Leader, now) is [var first, ..] successors && leads(first.StoreId)
+            ? new RegionStep(new TransferLeader { Peer = first, Peers = { successors } })
+            : null;
+
     private RegionStep Add(
         List<ulong> missing, List<Peer> learners, Peer? ready, List<Peer> leaving, Func<ulong, string> whyNotAdd, Func<ulong> newPeerId,
         TimeSpan now)

@@ -28,9 +28,25 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     /// <summary>The maximum number of lost ranges that get a region with one request. All their events are stored in one write.</summary>
     private const int MaxCreated = 500;
 
-    private readonly PeerReports _reports = new();
+    /// <summary>A recovery counts as abandoned or complete when its caller has not repeated the request for this long.</summary>
+    private static readonly TimeSpan _callerTimeout = TimeSpan.FromSeconds(10);
 
-    public void ReportPeers(StorePeersRequest request, PdCall<StorePeersResponse> call) => _reports.Take(request, call.Now);
+    private readonly PeerReports _reports = new();
+    private TimeSpan? _lastRequestAt;
+
+    /// <summary>
+    /// Returns whether a caller is recovering regions. The stores report at different times, so their reports fit together only while
+    /// regions neither merge nor move.
+    /// </summary>
+    public bool IsUnderWay(TimeSpan now) => now - _lastRequestAt < _callerTimeout;
+
+    public void ReportPeers(StorePeersRequest request, PdCall<StorePeersResponse> call)
+    {
+        if (request.Regions.Select(RegionValidation.WhyInvalidRange).FirstOrDefault(why => why is not null) is { } invalid)
+            call.Fail(ErrorType.InvalidValue, invalid);
+        else
+            _reports.Take(request, call.Now);
+    }
 
     public void Recover(RecoverRegionsRequest request, PdCall<RecoverRegionsResponse> call)
     {
@@ -43,6 +59,7 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
             return;
         }
 
+        _lastRequestAt = now;
         // These events are durable before any store is called. From then on the lost stores can't return.
         if (request.Confirmed)
         {
@@ -58,8 +75,7 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
             plan = RecoveryPlan.Make(survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!), lost.Contains);
         answer.Regions.AddRange(plan.Regions.Take(MaxListed));
         answer.LostRanges.AddRange(plan.LostRanges.Take(MaxListed));
-        answer.RegionsWithoutLeader =
-            (uint)plan.Others.Count(r => regions.Find(r.Id)?.Leader is not { } leader || lost.Contains(leader.StoreId));
+        answer.RegionsWithoutLeader = (uint)plan.Others.Count(r => LeaderOf(r) is not { } leader || lost.Contains(leader.StoreId));
         var givenUp = new HashSet<Leftover>();
         if (request.Confirmed)
         {
@@ -98,6 +114,12 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
 
         call.StoreCalls = calls;
     }
+
+    /// <summary>Returns the leader of a reported region, or of the region into which it has merged since; null if none is known.</summary>
+    private Peer? LeaderOf(Region reported) =>
+        regions.Find(reported.Id) is { } known ? known.Leader
+        : regions.FindByKey(reported.StartKey) is { } other && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version ? other.Leader
+        : null;
 
     private static bool HasPeerOn(Region region, ulong storeId) => region.Peers.Any(p => p.StoreId == storeId);
 

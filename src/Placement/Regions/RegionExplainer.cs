@@ -50,7 +50,7 @@ internal sealed class RegionExplainer(
     private static RegionFinding ExplainBalance(RegionInfo info, ClusterView view, bool movesLeader)
     {
         var finding = new RegionFinding { Kind = movesLeader ? BalanceLeader.Name : BalanceRegion.Name };
-        if (view.WhyNotMovable(info) is { Length: > 0 } why)
+        if ((movesLeader ? view.WhyLeaderStays(info) : view.WhyNotMovable(info)) is { Length: > 0 } why)
         {
             finding.Conclusion = $"the region stays where it is: {why}";
             return finding;

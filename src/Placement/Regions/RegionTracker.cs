@@ -11,6 +11,9 @@ namespace TiKvActors.Placement.Regions;
 /// <summary>Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.</summary>
 internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, OperatorController controller, MergeChecker merges)
 {
+    /// <summary>The maximum number of ids for the regions and peers of one split.</summary>
+    private const int MaxSplitIds = 1 << 18;
+
     /// <summary>Heartbeats whose region change isn't durable yet. Their leaders and sizes are taken over once it is.</summary>
     private readonly Dictionary<ulong, RegionHeartbeatRequest> _pending = [];
 
@@ -35,9 +38,16 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
 
     public void Heartbeat(RegionHeartbeatRequest request, PdCall<RegionHeartbeatResponse> call)
     {
-        if (request is not { Region: { } region, Leader: { } leader } || !region.Peers.Any(p => p.Id == leader.Id))
+        if (request is not { Region: { } region, Leader: { } leader }
+            || !region.Peers.Any(p => p.Id == leader.Id && p.StoreId == leader.StoreId))
         {
             call.Fail(ErrorType.InvalidValue, "a region heartbeat needs a region and its leader among the region's peers");
+            return;
+        }
+
+        if (RegionValidation.WhyInvalid(region) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
             return;
         }
 
@@ -87,6 +97,12 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
             return;
         }
 
+        if (MaxSplitIds / (1 + region.Peers.Count) is var most && request.SplitCount > most)
+        {
+            call.Fail(ErrorType.InvalidValue, $"region {region.Id} can be split at {most} keys at once, not at {request.SplitCount}");
+            return;
+        }
+
         merges.Postpone(region.Id, call.Now);
         for (var i = 0u; i < Math.Max(request.SplitCount, 1); i++)
         {
@@ -103,7 +119,13 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
     /// <summary>Records the regions of a split before their leaders send heartbeats of their own.</summary>
     public void ReportSplit(ReportBatchSplitRequest request, PdCall<ReportBatchSplitResponse> call)
     {
-        var change = new RegionTableChanged();
+        if (RegionValidation.WhyInvalid(request.Regions) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+            return;
+        }
+
+        var (change, overlapped) = (new RegionTableChanged(), new List<ulong>());
         foreach (var region in request.Regions)
         {
             var (stale, changed, replaced) = regions.CompareReport(region);
@@ -113,10 +135,11 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
             // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real leaders report.
             if (regions.Find(region.Id) is null && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader)
                 _pending.TryAdd(region.Id, new RegionHeartbeatRequest { Region = region, Leader = leader });
-            // Another region of the same split may still have its old, wider range here. Its own report follows in this loop.
-            change.RemovedRegionIds.AddRange(replaced.Where(id => request.Regions.All(r => r.Id != id)));
+            overlapped.AddRange(replaced);
         }
 
+        // Another region of the same split may still have its old, wider range here. It gets its new one with the same event.
+        change.RemovedRegionIds.AddRange(overlapped.Except(change.Regions.Select(r => r.Id)));
         if (change.Regions.Count > 0)
             call.Events.Add(change);
     }

@@ -41,20 +41,24 @@ internal sealed class BalanceLeader : IScheduler
                 return new Proposal(goal, goal.Reason);
         }
 
-        return Proposal.Nothing(
-            $"balanced: store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, and store {stores[^1]} the lowest, "
-                + $"{view.LeaderScore(stores[^1]):0.#}");
+        var scores = $"store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, and store {stores[^1]} the lowest, "
+            + $"{view.LeaderScore(stores[^1]):0.#}";
+        return Proposal.Nothing(IsWorthIt(view, stores[0], stores[^1])
+            ? $"not balanced: {scores}. {view.ExplainLeader(stores[0], "it has enough leaders or load")}"
+            : $"balanced: {scores}");
     }
 
     /// <summary>Returns the goal that a leader of the store moves to another one; null if there is none.</summary>
-    private RegionGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) => view.Pick(view.Regions.On(source).Leaders, random)
-        .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null)
-        .FirstOrDefault(g => g is not null);
+    private RegionGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) =>
+        view.PickLeaders(view.Regions.On(source).Leaders, random)
+            .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null)
+            .FirstOrDefault(g => g is not null);
 
     /// <summary>Returns the goal that a leader moves to the store from another one; null if there is none.</summary>
-    private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) => view.Pick(view.Regions.On(target).Peers, random)
-        .Where(info => info.Leader!.StoreId != target && view.WhyCannotLead(target, info).Length == 0)
-        .Select(info => Propose(view, info, info.Leader!.StoreId, target)).FirstOrDefault(g => g is not null);
+    private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) =>
+        view.PickLeaders(view.Regions.On(target).Peers, random)
+            .Where(info => info.Leader!.StoreId != target && view.WhyCannotLead(target, info).Length == 0)
+            .Select(info => Propose(view, info, info.Leader!.StoreId, target)).FirstOrDefault(g => g is not null);
 
     /// <summary>Returns whether a leader should move. All leave a store whose weight is 0.</summary>
     public static bool IsWorthIt(ClusterView view, ulong source, ulong target) =>

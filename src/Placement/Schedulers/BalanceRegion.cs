@@ -46,9 +46,26 @@ internal sealed class BalanceRegion : IScheduler
             }
         }
 
-        return Proposal.Nothing(
-            $"balanced: store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, {lowest.Score:0}");
+        // A store with the weight 0 is meant to be empty.
+        lowest = stores.LastOrDefault(s => view.Stores.PolicyOf(s.Id).RegionWeight > 0, lowest);
+        var scores = $"store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, {lowest.Score:0}";
+        return Proposal.Nothing(FindObstacle(view, highest.Id, lowest.Id, tolerance) is { } obstacle
+            ? $"not balanced: {scores}. {obstacle}"
+            : $"balanced: {scores}");
     }
+
+    /// <summary>Returns a sentence about a region that should move from one store to the other, but can't; null if none is found.</summary>
+    private static string? FindObstacle(ClusterView view, ulong source, ulong target, double tolerance) =>
+        view.Regions.On(source).Peers.All.Take(SchedulerExtensions.Samples).Select(id => view.Regions.Find(id)!)
+            .Where(info => info.Region.Peers.All(p => p.StoreId != target) && IsWorthIt(view, info, source, target, tolerance))
+            .Select(info =>
+                view.WhyNotMovable(info) is { Length: > 0 } stays ? $"Region {info.Region.Id}: {stays}"
+                : WhyCannotMove(view, info, source, target) is { Length: > 0 } why
+                    ? $"Store {target} cannot take region {info.Region.Id}: {why}"
+                : HotRegions.WhyTooBusy(view, info, source, target, areReads: false) is { Length: > 0 } busy
+                    ? $"Store {target} cannot take region {info.Region.Id}: {busy}"
+                : null)
+            .FirstOrDefault(obstacle => obstacle is not null);
 
     /// <summary>Returns the stores that can get a peer of this size now.</summary>
     private static List<(ulong Id, double Score)> UnthrottledTargets(ClusterView view, List<(ulong Id, double Score)> targets, ulong size)

@@ -29,11 +29,14 @@ internal sealed class HotRegions(bool areReads) : IScheduler
         // The effect of a move shows only in later heartbeats.
         if (view.Operators.Running.Any(o => o.Goal.Kind == Kind))
             return Proposal.Nothing("a busy region is moving");
+        if (!view.Regions.Busy.Any())
+            return Proposal.Nothing("no region is busy");
         var source = stores[0];
         foreach (var (info, load) in view.Regions.Busy.Select(r => (Info: r, Load: areReads ? r.ReadLoad : r.WriteLoad))
             .Where(r => r.Load >= RegionTable.SmallestLoad && IsOn(r.Info, source)).OrderByDescending(r => r.Load))
         {
-            if (!view.IsMovable(info) || TargetOf(view, info, source, stores) is not { } target)
+            var isMovable = areReads ? view.IsLeaderMovable(info) : view.IsMovable(info);
+            if (!isMovable || TargetOf(view, info, source, stores) is not { } target)
                 continue;
             // After the move, the new store must not have more than the old one had.
             var difference = LoadOf(view, source) - LoadOf(view, target);

@@ -23,6 +23,23 @@ internal static class SchedulerExtensions
     public static IEnumerable<RegionInfo> Pick(this ClusterView view, RandomIdSet regions, Random random) =>
         regions.Pick(random, Samples).Select(id => view.Regions.Find(id)!).Where(view.IsMovable);
 
+    /// <summary>Returns some regions whose leaders can move now, in random order.</summary>
+    /// <param name="samples">How many regions are looked at.</param>
+    public static IEnumerable<RegionInfo> PickLeaders(this ClusterView view, RandomIdSet regions, Random random, int samples = Samples) =>
+        regions.Pick(random, samples).Select(id => view.Regions.Find(id)!).Where(view.IsLeaderMovable);
+
+    /// <summary>Returns a sentence about why one of the store's regions keeps its leader; empty if the store leads none.</summary>
+    /// <param name="otherwise">The obstacle of a store that could lead the region.</param>
+    public static string ExplainLeader(this ClusterView view, ulong storeId, string otherwise)
+    {
+        if (view.Regions.On(storeId).Leaders.All.Select(view.Regions.Find).FirstOrDefault() is not { } info)
+            return "";
+        var obstacles = info.Region.Peers.Select(p => p.StoreId).Where(id => id != storeId)
+            .Select(id => $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } obstacle ? obstacle : otherwise)}")
+            .DefaultIfEmpty("it has no other replica");
+        return $"Region {info.Region.Id}: {(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
+    }
+
     /// <summary>Returns the store with the fewest leaders that can take over the region; null if there is none.</summary>
     public static ulong? BestLeader(this ClusterView view, RegionInfo info) => info.Region.Peers.Select(p => (ulong?)p.StoreId)
         .Where(id => id != info.Leader!.StoreId && view.WhyCannotLead(id!.Value, info).Length == 0)

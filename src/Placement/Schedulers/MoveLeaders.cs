@@ -12,8 +12,10 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
     public Proposal Next(ClusterView view, Random random)
     {
         if (choose(view) is not { } storeId)
-            return Proposal.Nothing("no store is slow");
-        foreach (var info in view.Pick(view.Regions.On(storeId).Leaders, random))
+            return Proposal.Nothing(SlowStores.WhyNone(view.Stores, view.Now));
+        var leaders = view.Regions.On(storeId).Leaders;
+        // All regions are looked at, so that those that must stay don't hide the last ones that can move.
+        foreach (var info in view.PickLeaders(leaders, random, leaders.Count))
         {
             if (view.BestLeader(info) is { } target)
             {
@@ -22,7 +24,9 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
             }
         }
 
-        return Proposal.Nothing($"store {storeId} leads {view.Regions.On(storeId).Leaders.Count} regions, and none can move now");
+        return Proposal.Nothing(leaders.Count == 0
+            ? $"store {storeId} leads no region"
+            : $"store {storeId} leads {leaders.Count} regions, and none can move now. {view.ExplainLeader(storeId, "it could lead")}");
     }
 }
 
@@ -35,7 +39,7 @@ internal sealed class GrantLeader(ulong storeId) : IScheduler
 
     public Proposal Next(ClusterView view, Random random)
     {
-        foreach (var info in view.Pick(view.Regions.On(storeId).Peers, random))
+        foreach (var info in view.PickLeaders(view.Regions.On(storeId).Peers, random))
         {
             // Two stores with this scheduler would take the leaders from each other forever.
             if (!view.Rules.Granted.Contains(info.Leader!.StoreId) && view.WhyCannotLead(storeId, info).Length == 0)
@@ -62,7 +66,7 @@ internal sealed class ShuffleLeader : IScheduler
         random.Shuffle(stores);
         foreach (var storeId in stores)
         {
-            foreach (var info in view.Pick(view.Regions.On(storeId).Peers, random))
+            foreach (var info in view.PickLeaders(view.Regions.On(storeId).Peers, random))
             {
                 if (info.Leader!.StoreId != storeId && view.WhyCannotLead(storeId, info).Length == 0)
                     return new Proposal(this.TransferGoal(Name, info, storeId, "chance"), "it moves leaders at random");

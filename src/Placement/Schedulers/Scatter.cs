@@ -38,7 +38,7 @@ internal sealed class Scatterer
             chosen.Add(next ?? before.Find(id => !chosen.Contains(id)));
         }
 
-        var leader = chosen.Where(id => !view.Rules.Evicted.ContainsKey(id)).DefaultIfEmpty(info.Leader!.StoreId)
+        var leader = chosen.Where(id => view.IsUp(id) && !view.Rules.Evicted.ContainsKey(id)).DefaultIfEmpty(info.Leader!.StoreId)
             .MinBy(id => (_leaders.GetValueOrDefault(id), _peers.GetValueOrDefault(id), id));
         foreach (var id in chosen)
             _peers[id] = _peers.GetValueOrDefault(id) + 1;
@@ -70,10 +70,10 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
         var peers = regions.SelectMany(r => r.Region.Peers).CountBy(p => p.StoreId).ToDictionary();
         var leaders = regions.Where(r => r.Leader is not null).CountBy(r => r.Leader!.StoreId).ToDictionary();
         var fewest = view.UpStores.Select(id => peers.GetValueOrDefault(id)).DefaultIfEmpty().Min();
-        foreach (var info in regions.Where(view.IsMovable))
+        foreach (var info in regions.Where(view.IsLeaderMovable))
         {
             // Once the range is scattered, this leaves nothing to compare.
-            foreach (var source in info.Region.Peers.Select(p => p.StoreId).Where(id => peers[id] >= fewest + 2))
+            foreach (var source in info.Region.Peers.Select(p => p.StoreId).Where(id => peers[id] >= fewest + 2 && view.IsMovable(info)))
             {
                 var target = view.UpStores.Where(id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
                     .Select(id => (ulong?)id).MinBy(id => peers.GetValueOrDefault(id!.Value));
@@ -88,6 +88,12 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
                 .Select(id => (ulong?)id).MinBy(id => leaders.GetValueOrDefault(id!.Value));
             if (leader is { } next && leaders[info.Leader.StoreId] >= leaders.GetValueOrDefault(next) + 2)
                 return new Proposal(this.TransferGoal(Name, info, next, "the range is scattered"), "leaders of the range are moving");
+        }
+
+        if (regions.FindAll(r => !view.IsMovable(r)) is [var first, ..] stuck)
+        {
+            return Proposal.Nothing($"{stuck.Count} of the {regions.Count} regions of the range cannot move now. "
+                + $"Region {first.Region.Id}: {view.WhyNotMovable(first)}");
         }
 
         return Proposal.Nothing(regions.Count < MaxRegions

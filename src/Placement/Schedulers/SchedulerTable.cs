@@ -22,6 +22,9 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 
     public string Finding { get; private set; } = "it has not run yet";
 
+    /// <summary>Records why the scheduler may not run. It stays due.</summary>
+    public void RecordWait(string why) => Finding = why;
+
     /// <summary>Records a run. A scheduler that has nothing to do runs less often.</summary>
     public void RecordRun(string finding, bool foundSomething, TimeSpan now)
     {

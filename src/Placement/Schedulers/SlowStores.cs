@@ -12,10 +12,16 @@ internal static class SlowStores
     /// Returns the only slow store. If several are slow, the reason is not one store's disk or network, and moving leaders wouldn't help.
     /// </summary>
     /// <param name="before">The store that was slow until now; 0 if there was none.</param>
-    public static ulong? Find(StoreTable stores, ulong before, TimeSpan now)
-    {
-        var slow = stores.All.Select(s => s.Id)
-            .Where(id => stores.IsUp(id, now) && stores.StatsOf(id)?.SlowScore >= (id == before ? Fast + 1 : Slow)).Take(2).ToList();
-        return slow.Count == 1 ? slow[0] : null;
-    }
+    public static ulong? Find(StoreTable stores, ulong before, TimeSpan now) => All(stores, before, now) is [var only] ? only : null;
+
+    /// <summary>Returns why <see cref="Find"/> finds no store.</summary>
+    public static string WhyNone(StoreTable stores, TimeSpan now) => All(stores, before: 0, now) is { Count: > 1 } slow
+        ? $"stores {string.Join(", ", slow)} are slow, so the reason is not one store's disk or network, and no leaders move"
+        : "no store is slow";
+
+    private static List<ulong> All(StoreTable stores, ulong before, TimeSpan now) =>
+    [
+        .. stores.All.Select(s => s.Id)
+            .Where(id => stores.IsUp(id, now) && stores.StatsOf(id)?.SlowScore >= (id == before ? Fast + 1 : Slow)),
+    ];
 }

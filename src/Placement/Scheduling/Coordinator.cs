@@ -25,18 +25,25 @@ internal sealed class Coordinator(
     private TimeSpan? _lastRun;
 
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <param name="isRecovering">Whether regions are being recovered. Only repairs and transfers of leaders begin then.</param>
     /// <returns>The events to persist before the new steps are sent.</returns>
-    public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, Random random)
+    public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, bool isRecovering, Random random)
     {
         NoteTime(now);
         _lastRun = now;
         var events = new List<IMessage>();
         operators.Expire(regions, now);
         views.RefreshExpectedChanges();
-        patrol.Run(events, now);
+        patrol.Run(events, mergesRegions: !isRecovering, now);
         views.LeaderRules = schedulers.LeaderRulesAt(stores, views.LeaderRules.SlowStore ?? 0, now, wall);
-        foreach (var scheduler in KnowsLeaders(now) ? schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now) : [])
-            Run(scheduler, events, now, random);
+        foreach (var scheduler in schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now))
+        {
+            if (WhyWaits(scheduler.Algorithm, isRecovering, now) is { } why)
+                scheduler.RecordWait(why);
+            else
+                Run(scheduler, events, now, random);
+        }
+
         return events;
     }
 
@@ -53,6 +60,17 @@ internal sealed class Coordinator(
         _lastRun = now;
     }
 
+    /// <returns>Null if the scheduler may run.</returns>
+    private string? WhyWaits(IScheduler scheduler, bool isRecovering, TimeSpan now)
+    {
+        if (isRecovering && scheduler.Limit != OperatorLimit.Leader)
+            return "it waits for the end of an unsafe recovery";
+        // These two don't compare the stores.
+        return scheduler is EvictLeader or GrantLeader || KnowsLeaders(now)
+            ? null
+            : $"it waits, because the leaders of only {regions.CountWithLeader} of {regions.Count} regions have reported since PD started";
+    }
+
     /// <summary>
     /// Returns whether enough leaders have reported since PD started. Before that, a store whose leaders haven't reported would seem to
     /// have none.
@@ -67,10 +85,10 @@ internal sealed class Coordinator(
         for (; begun < MaxOperatorsPerRun; begun++)
         {
             var view = views.Cached(now);
-            var limit = LimitOf(scheduler.Algorithm.Limit, view.Config);
+            var (setting, limit) = LimitOf(scheduler.Algorithm.Limit, view.Config);
             if (operators.Count(scheduler.Algorithm.Limit) >= limit)
             {
-                finding = $"the maximum of {limit} operators is running";
+                finding = limit == 0 ? $"it moves nothing, because {setting} is 0" : $"{limit} operators are running, as {setting} allows";
                 break;
             }
 
@@ -84,13 +102,13 @@ internal sealed class Coordinator(
         scheduler.RecordRun(finding, begun > 0, now);
     }
 
-    private static int LimitOf(OperatorLimit limit, SchedulingConfig config) => limit switch
+    private static (string Setting, int Limit) LimitOf(OperatorLimit limit, SchedulingConfig config) => limit switch
     {
-        OperatorLimit.Leader => config.LeaderScheduleLimit,
-        OperatorLimit.Region => config.RegionScheduleLimit,
-        OperatorLimit.Replica => config.ReplicaScheduleLimit,
-        OperatorLimit.Hot => config.HotRegionScheduleLimit,
-        OperatorLimit.Merge => config.MergeScheduleLimit,
-        _ => int.MaxValue,
+        OperatorLimit.Leader => ("leader-schedule-limit", config.LeaderScheduleLimit),
+        OperatorLimit.Region => ("region-schedule-limit", config.RegionScheduleLimit),
+        OperatorLimit.Replica => ("replica-schedule-limit", config.ReplicaScheduleLimit),
+        OperatorLimit.Hot => ("hot-region-schedule-limit", config.HotRegionScheduleLimit),
+        OperatorLimit.Merge => ("merge-schedule-limit", config.MergeScheduleLimit),
+        _ => ("", int.MaxValue),
     };
 }

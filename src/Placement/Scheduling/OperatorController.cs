@@ -87,15 +87,31 @@ internal sealed class OperatorController(
     /// <summary>Returns why the next step of the region's repair has to wait; empty if it doesn't, or if there is no repair.</summary>
     public string WhyRepairWaits(RegionInfo info, TimeSpan now)
     {
+        if (!info.Region.IsMajority(p => stores.IsAlive(p.StoreId, now)))
+        {
+            var silent = info.Region.Peers.Select(p => p.StoreId).Where(id => !stores.IsAlive(id, now)).Order().ToList();
+            return $"region {info.Region.Id}: it has no majority while "
+                + (silent is [var only] ? $"store {only} is silent" : $"stores {string.Join(", ", silent)} are silent");
+        }
+
         if (info.Leader is not { } leader)
             return $"region {info.Region.Id}: its leader has not reported since PD started";
         var view = views.Cached(now);
         if (new ReplicaChecker(view).Check(info) is not { } goal)
             return "";
-        var step = PlannerFor(view).Next(info.Region, leader, info.Pending, goal, _ => "", () => 0, now);
+        var running = operators.Find(info.Region.Id);
+        var step = PlannerFor(view).Next(
+            info.Region, leader, info.Pending, goal,
+            id => running is null && view.Config.ReplicaScheduleLimit == 0
+                ? "PD repairs no regions, because replica-schedule-limit is 0"
+                : WhyThrottled(id, info, running, view),
+            () => 0, now);
         var waits = step.IsDone ? goal.WaitReason : step.WaitReason;
         return waits.Length > 0 ? $"region {info.Region.Id}: {waits}" : "";
     }
+
+    private static string WhyThrottled(ulong storeId, RegionInfo info, RegionOperator? running, ClusterView view) =>
+        running?.CountedStore == storeId ? "" : view.WhyThrottled(storeId, info.BalancedSize);
 
     private static bool HasStep(RegionHeartbeatResponse answer) =>
         answer.TransferLeader is not null || answer.ChangePeerV2 is not null || answer.SplitRegion is not null || answer.Merge is not null;
@@ -138,12 +154,19 @@ internal sealed class OperatorController(
         var mayBegin = running is not null || operators.Count(OperatorLimit.Replica) < limit;
         var step = PlannerFor(view).Next(
             region, leader, info.Pending, goal,
-            id => !mayBegin ? "other regions come first" : running?.CountedStore == id ? "" : view.WhyThrottled(id, info.BalancedSize),
+            id => !mayBegin ? "other regions come first" : WhyThrottled(id, info, running, view),
             () => ids.Take(1, events), now);
         // The operator ends when the region is gone.
         if (step.IsDone && running is not null && target is not null)
             step = MergeStep(running, region, target);
         UpdateOperator(info, running, goal, step, view);
+        // The repair begins before a scheduler can move the leader again.
+        if (step.IsDone && running is not null && goal.Stores.Count == 0 && repair is not null)
+            return Advance(info, events, now);
+        // A move of peers can wait for long, and evict-leader can't begin an operator for the region until it has ended.
+        var isEvicted = view.Rules.Evicted.ContainsKey(leader.StoreId) && goal.Leader != leader.StoreId;
+        if (running is not null && step.WaitReason.Length > 0 && isEvicted)
+            return PlannerFor(view).HandOver(region, info.Pending, goal, now) ?? step;
         return step;
     }
 

@@ -129,6 +129,7 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
         : !view.IsUp(to) ? $"store {to} is not up"
         : view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full ? full
         : view.WhyForbidden(to, view.RulesOf(info.Region).Voters) is { Length: > 0 } forbidden ? forbidden
+        : view.SharesIsolation(to, info.Voters.Where(id => id != from)) ? $"store {to} {view.IsolationConflict}"
         : null;
 
     private string? WhyCannotMerge(RegionInfo info, ulong targetId, ClusterView view)

@@ -36,7 +36,7 @@ internal sealed class Patrol(ClusterViews views, OperatorController controller, 
         views.ForgetWellPlaced();
     }
 
-    public void Run(List<IMessage> events, TimeSpan now)
+    public void Run(List<IMessage> events, bool mergesRegions, TimeSpan now)
     {
         var view = views.Cached(now);
         if (_nextKey.IsEmpty)
@@ -61,7 +61,7 @@ internal sealed class Patrol(ClusterViews views, OperatorController controller, 
 
             if (info.Leader is null || !view.Stores.IsAlive(info.Leader.StoreId, now) || view.Operators.Find(info.Region.Id) is not null)
                 continue;
-            var mayMerge = view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
+            var mayMerge = mergesRegions && view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
             if (repairs.Check(info) is not null)
                 controller.PushNextStep(info, events, now);
             else if (mayMerge && merges.Check(info, view).Goal is { } goal)

@@ -29,6 +29,7 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
         var active = request.Scheduler is null ? null : schedulers.Find(request.Scheduler);
         var pauses = request.Change == SchedulerChange.Pause;
         var why = SchedulerTable.WhyInvalid(request.Scheduler, id => stores.Find(id) is not null)
+            ?? (Enum.IsDefined(request.Change) ? null : "a scheduler can be added, removed, paused or resumed")
             ?? (request.Change != SchedulerChange.Add && active is null ? $"{request.Scheduler!.Name} was not added" : null)
             ?? (pauses && request.PauseMillis is 0 or > MaxPauseMillis ? "the pause must be between 1 ms and 10 years" : null);
         if (why is not null)

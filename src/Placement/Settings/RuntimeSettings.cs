@@ -117,7 +117,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
     private IEnumerable<PdSetting> DescribeStore(Store store)
     {
         var policy = stores.PolicyOf(store.Id);
-        var own = store.Labels.ToDictionary(l => l.Key, l => l.Value);
+        var own = store.Labels.DistinctBy(l => l.Key).ToDictionary(l => l.Key, l => l.Value);
         var labels = own.Keys.Union(policy.Labels.Keys).Order(StringComparer.Ordinal).Select(key => new PdSetting
         {
             Name = SchedulingSettings.LabelName(key),

@@ -43,6 +43,12 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
             return;
         }
 
+        if (store.Address.LastIndexOf(':') < 1)
+        {
+            call.Fail(ErrorType.InvalidValue, $"the address of store {store.Id} must be HOST:PORT, not \"{store.Address}\"");
+            return;
+        }
+
         var known = stores.Find(store.Id);
         if (known is not null && StoreTable.IsGone(known))
             FailRemoved(call, known);

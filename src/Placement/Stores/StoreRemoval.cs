@@ -1,3 +1,4 @@
+using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Scheduling;
@@ -13,7 +14,7 @@ namespace TiKvActors.Placement.Stores;
 /// <summary>Begins and cancels the removal of stores, follows its progress, and turns a store into a tombstone once it is empty.</summary>
 internal sealed class StoreRemoval(
     ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, ReplicaCount replicas, PlacementRuleService rules,
-    OperatorController controller)
+    ClusterViews views, OperatorController controller)
 {
     /// <summary>The number of regions that are examined to explain why a removal has to wait.</summary>
     private const int MaxExamined = 100;
@@ -142,6 +143,8 @@ internal sealed class StoreRemoval(
 
         if (isAlive && rules.WhyStoreIsNeeded(store.Id) is { } needed)
             return $"store {store.Id} cannot be removed: without it, {needed}";
+        if (isAlive && WhyIsolationNeeds(store.Id, now) is { } isolated)
+            return $"store {store.Id} cannot be removed: {isolated}";
         if (isDestroyed && FindRegionLosingMajority(store.Id) is { } region)
         {
             return $"without store {store.Id}, region {region.Id} would lose the majority of its voters for good. "
@@ -150,6 +153,19 @@ internal sealed class StoreRemoval(
         }
 
         return null;
+    }
+
+    /// <returns>Null if isolation-level lets every replica of the store move to another one.</returns>
+    private string? WhyIsolationNeeds(ulong storeId, TimeSpan now)
+    {
+        var view = views.Cached(now);
+        if (view.Config.IsolationLevel is not { Length: > 0 } level)
+            return null;
+        var checker = new ReplicaChecker(view);
+        return regions.On(storeId).Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId)) is not 0 and var stuck
+            ? $"every store that could take its replica of region {stuck} {view.IsolationConflict}. "
+                + $"First start a store in the same {level} as store {storeId}, or in a new one"
+            : null;
     }
 
     /// <summary>

@@ -122,6 +122,24 @@ public sealed class RecoveryTests
     }
 
     [Fact]
+    public void Region_that_has_merged_since_its_report_does_not_lack_a_leader()
+    {
+        var (left, right) = (Healthy(1000, "", "m", version: 2), Healthy(2000, "m", "", version: 2));
+        _stores[1] = [left, right];
+        Lead(Healthy(2000, "", "", version: 4), storeId: 1, term: 8);
+        Assert.Equal(0u, Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 4, 5).RegionsWithoutLeader);
+
+        static Region Healthy(ulong id, string start, string end, ulong version) => new()
+        {
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = version },
+            Peers = { new Peer { Id = id + 1, StoreId = 1 } },
+        };
+    }
+
+    [Fact]
     public void Lost_range_gets_one_empty_region()
     {
         _stores[1].Clear();

@@ -81,6 +81,9 @@ internal sealed class SimulatedCluster
     /// <summary>Whether merges begin, but are then rolled back.</summary>
     public bool RollsBackMerges { get; set; }
 
+    /// <summary>The stores whose peers the leaders report as not caught up.</summary>
+    public HashSet<ulong> Lagging { get; } = [];
+
     /// <summary>The number of steps that the regions have carried out.</summary>
     public int Steps { get; private set; }
 
@@ -111,6 +114,9 @@ internal sealed class SimulatedCluster
             region.Term++;
         }
     }
+
+    /// <summary>The store sends nothing any more, and no other peers take over its regions.</summary>
+    public void Silence(ulong storeId) => _silent.Add(storeId);
 
     /// <summary>The store transfers its leaders to others, and tells PD that it is about to stop.</summary>
     public void BeginStop(ulong storeId)
@@ -228,6 +234,7 @@ internal sealed class SimulatedCluster
 
     private void Report(SimulatedRegion region)
     {
+        var pending = region.Config.Peers.Where(p => Lagging.Contains(p.StoreId)).ToList();
         var heartbeat = new RegionHeartbeat
         {
             RegionId = region.Config.Id,
@@ -235,6 +242,7 @@ internal sealed class SimulatedCluster
             LeaderId = region.Config.Peers.Single(p => p.StoreId == region.Leader).Id,
             Term = region.Term,
             Statistics = region.Statistics,
+            PendingPeerIds = { pending.Select(p => p.Id) },
         };
         var answer = Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } });
         foreach (var step in answer.Steps)
@@ -247,6 +255,7 @@ internal sealed class SimulatedCluster
             Region = region.Config,
             Leader = region.Config.Peers.Single(p => p.StoreId == region.Leader),
             Term = region.Term,
+            PendingPeers = { pending },
             ApproximateSize = region.Statistics.ApproximateSize,
             BytesRead = region.Statistics.ReadBytes,
             BytesWritten = region.Statistics.WrittenBytes,
