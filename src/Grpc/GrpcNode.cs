@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Routing;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Grpc.Pages;
+using TiKvActors.Grpc.Pages.Pd;
 using TiKvActors.Grpc.Services;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Protocol;
@@ -143,7 +144,7 @@ public sealed class GrpcNode : IAsyncDisposable
         ];
         var pd = await ListenAsync(
             _settings.PdPort, "tikv.grpc.pd-port", services, members.AreServedAsync,
-            isServer ? new PdPages(actors, members).Map : null).ConfigureAwait(false);
+            isServer ? pages => PdPages.Map(pages, actors) : null).ConfigureAwait(false);
         _otherServers.Add(pd);
         PdAddress = AddressOf(pd);
         _registration = isServer ? RegisterAsync() : Task.CompletedTask;

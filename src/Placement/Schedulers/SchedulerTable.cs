@@ -18,6 +18,9 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
     /// <summary>Milliseconds since 1970 UTC. 0: it is not paused.</summary>
     public long PausedUntil { get; set; }
 
+    /// <summary>The name of its key range; empty if it has none.</summary>
+    public string RangeName { get; set; } = "";
+
     public TimeSpan DueAt { get; private set; }
 
     public string Finding { get; private set; } = "it has not run yet";
@@ -83,7 +86,8 @@ internal sealed class SchedulerTable
         else if (Names.Contains(changed.Scheduler.Name))
         {
             // A scheduler of a newer version doesn't run, but is kept.
-            Put(changed.Scheduler).PausedUntil = changed.PausedUntil;
+            var active = Put(changed.Scheduler);
+            (active.PausedUntil, active.RangeName) = (changed.PausedUntil, changed.RangeName);
         }
     }
 

@@ -21,6 +21,7 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
             PausedMillis = (ulong)Math.Max(0, s.PausedUntil - call.Wall),
             RunningOperators = (uint)operators.Running.Count(o => o.Goal.Kind == s.Description.Name),
             Finding = s.Finding,
+            RangeName = s.RangeName,
         }));
     }
 
@@ -31,7 +32,8 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
         var why = SchedulerTable.WhyInvalid(request.Scheduler, id => stores.Find(id) is not null)
             ?? (Enum.IsDefined(request.Change) ? null : "a scheduler can be added, removed, paused or resumed")
             ?? (request.Change != SchedulerChange.Add && active is null ? $"{request.Scheduler!.Name} was not added" : null)
-            ?? (pauses && request.PauseMillis is 0 or > MaxPauseMillis ? "the pause must be between 1 ms and 10 years" : null);
+            ?? (pauses && request.PauseMillis is 0 or > MaxPauseMillis ? "the pause must be between 1 ms and 10 years" : null)
+            ?? WhyInvalidRangeName(request, active);
         if (why is not null)
         {
             call.Fail(ErrorType.InvalidValue, why);
@@ -43,8 +45,16 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
             Scheduler = request.Scheduler,
             Removed = request.Change == SchedulerChange.Remove,
             PausedUntil = pauses ? call.Wall + (long)request.PauseMillis : 0,
+            RangeName = request.RangeName.Length > 0 ? request.RangeName : active?.RangeName ?? "",
         };
-        if (active is null || changed.Removed || active.PausedUntil != changed.PausedUntil)
+        if (active is null || changed.Removed || active.PausedUntil != changed.PausedUntil || active.RangeName != changed.RangeName)
             call.Events.Add(changed);
     }
+
+    /// <returns>Null if the request names no range, or may use the name.</returns>
+    private string? WhyInvalidRangeName(ChangeSchedulerRequest request, ActiveScheduler? active) =>
+        request.RangeName.Length == 0 ? null
+        : request.Scheduler.Name != ScatterRange.Name ? $"{request.Scheduler.Name} has no key range to name"
+        : schedulers.All.Any(s => s != active && s.RangeName == request.RangeName) ? $"another range has the name {request.RangeName}"
+        : null;
 }

@@ -28,6 +28,7 @@ internal sealed class StoreInspector(ClusterViews views, StoreRemoval removal, R
                 LeaderScore = store.State == StoreState.Up ? view.LeaderScore(store.Id) : 0,
                 RegionScore = store.State == StoreState.Up ? view.RegionScore(store.Id) : 0,
                 RegionsSize = (ulong)load.Size,
+                LeadersSize = (ulong)load.LeadersSize,
             });
         }
     }

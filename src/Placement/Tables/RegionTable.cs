@@ -64,6 +64,9 @@ internal sealed class StoreLoad
     /// <summary>The sum of <see cref="RegionInfo.BalancedSize"/>.</summary>
     public long Size { get; set; }
 
+    /// <summary>The part of <see cref="Size"/> of the regions that the store leads.</summary>
+    public long LeadersSize { get; set; }
+
     /// <summary>The sum of <see cref="RegionInfo.ReadLoad"/> of the regions that the store leads.</summary>
     public double Reads { get; set; }
 
@@ -292,7 +295,12 @@ internal sealed class RegionTable
         }
 
         if (info.Leader is { } leader)
-            On(leader.StoreId).Reads += sign * info.ReadLoad;
+        {
+            var store = On(leader.StoreId);
+            store.LeadersSize += sign * (long)info.BalancedSize;
+            store.Reads += sign * info.ReadLoad;
+        }
+
         if (!info.IsBusy)
             return;
         if (sign > 0)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.RegularExpressions;
 
 namespace TiKvActors.Placement.Tables;
 
@@ -7,7 +8,7 @@ namespace TiKvActors.Placement.Tables;
 internal sealed record SchedulingSetting<T>(string Name, string Description, Func<T, string> Read, Func<T, string, T> Change);
 
 /// <summary>The settings that can be changed at run time. Names and values are those of the configuration file.</summary>
-internal static class SchedulingSettings
+internal static partial class SchedulingSettings
 {
     public const string MaxReplicas = "max-replicas";
     private const string LabelPrefix = "label.";
@@ -37,7 +38,7 @@ internal static class SchedulingSettings
             c => Text(c.MaxMergeRegionKeys), (c, v) => c with { MaxMergeRegionKeys = Count(v) }),
         new(
             "split-merge-interval", "how long regions don't merge after they were split, and after PD has started",
-            c => Text(c.SplitMergeInterval), (c, v) => c with { SplitMergeInterval = v is "0" or "0s" ? TimeSpan.Zero : Time(v) }),
+            c => Text(c.SplitMergeInterval), (c, v) => c with { SplitMergeInterval = Time(v) }),
         new(
             "store-limit", "new peers that a store gets in a minute",
             c => Text(c.StoreLimit), (c, v) => c with { StoreLimit = Positive(v) }),
@@ -179,19 +180,26 @@ internal static class SchedulingSettings
         return $"{time.Ticks / length.Ticks}{unit}";
     }
 
+    /// <summary>Reads a time such as 30m, or a sum of several as Go writes it: 1h30m0s.</summary>
     private static TimeSpan Time(string value)
     {
-        foreach (var (unit, length) in _units)
-        {
-            if (value.EndsWith(unit, StringComparison.Ordinal)
-                && double.TryParse(
-                    value[..^unit.Length].TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var count)
-                && count is > 0 and < 1e6)
-            {
-                return length * count;
-            }
-        }
+        if (value == "0")
+            return TimeSpan.Zero;
+        var match = Duration().Match(value);
+        var ticks = match.Groups["count"].Captures.Zip(match.Groups["unit"].Captures)
+            .Sum(part => double.Parse(part.First.ValueSpan, CultureInfo.InvariantCulture) * TicksOf(part.Second.Value));
+        return match.Success && ticks < 1e6 * TimeSpan.TicksPerDay
+            ? TimeSpan.FromTicks((long)Math.Round(ticks))
+            : throw Invalid(value, "a time such as 30m or 1h30m");
 
-        throw Invalid(value, "a time such as 30m");
+        static double TicksOf(string unit) => unit switch
+        {
+            "ns" => 1.0 / TimeSpan.NanosecondsPerTick,
+            "us" or "µs" => TimeSpan.TicksPerMicrosecond,
+            _ => _units.Single(u => u.Unit == unit).Length.Ticks,
+        };
     }
+
+    [GeneratedRegex(@"\A((?<count>[0-9]+(\.[0-9]*)?|\.[0-9]+)\s*(?<unit>ns|us|µs|ms|s|m|h|d))+\z")]
+    private static partial Regex Duration();
 }

@@ -315,6 +315,68 @@ const show = path => succeeds('GET', path);
 const storeIds = async () => (await show('stores')).stores.map(s => s.store.id);
 const hex = text => key(text).toString('hex');
 
+test('what pd-ctl asks about the cluster', async () => {
+  await show('ping');
+  const cluster = await (await fetch(`http://${settings.pds[1]}/pd/api/v1/cluster`)).text();
+  assert.match(cluster, new RegExp(`"id": ${(await header()).cluster_id},\\s+"max_peer_count": 3`));
+  assert.equal((await show('cluster/status')).is_initialized, true);
+  assert.deepEqual(await show('leader'), (await show('members')).leader);
+  assert.equal(`v${await show('config/cluster-version')}`, (await show('version')).version);
+  const ids = await storeIds();
+  await until('all stores have sent a heartbeat', async () => (await show('stores')).stores.every(s => s.status.capacity));
+  const { status } = await show(`store/${ids[0]}`);
+  for (const size of [status.capacity, status.available, status.used_size]) assert.match(size, /^[1-9][\d.]*([KMGT]i)?B$/);
+  assert.ok(status.region_size >= status.region_count && status.leader_size >= status.leader_count && status.region_score > 0);
+  assert.ok(Date.now() - Date.parse(status.start_ts) < 3600000 && /^\d+s$/.test(status.uptime), JSON.stringify(status));
+  assert.deepEqual(Object.keys((await show('hotspot/stores'))['bytes-write-rate']).map(Number), ids);
+});
+
+test('service safe points by HTTP', async () => {
+  const services = async () => (await show('gc/safepoint')).service_gc_safe_points;
+  const { gc_state } = await ask('GetGCState', {});
+  await ask('SetGCBarrier', { barrier_id: 'backup', barrier_ts: gc_state.txn_safe_point, ttl_seconds: 600 });
+  const found = await services();
+  assert.deepEqual([found[0].service_id, found[0].safe_point], ['gc_worker', Number(gc_state.txn_safe_point)]);
+  assert.ok(Math.abs(found.find(s => s.service_id === 'backup').expired_at - Date.now() / 1000 - 600) < 60);
+  assert.equal((await show('gc/safepoint')).gc_safe_point, Number(gc_state.gc_safe_point));
+  await succeeds('DELETE', 'gc/safepoint/backup');
+  assert.ok((await services()).every(s => s.service_id !== 'backup'));
+  await fails(400, /gc_worker/, 'DELETE', 'gc/safepoint/gc_worker');
+});
+
+test('a parameter that is not supported is refused, and nothing changes', async () => {
+  const [store] = await storeIds();
+  const region = (await show('region/key/p3')).id;
+  const state = () => Promise.all(['config', 'schedulers', 'config/rules', 'stores/limit', 'labels'].map(show));
+  const before = await state();
+  for (const path of ['ping', 'cluster', 'members', 'config', 'config/rules', 'stores', `store/${store}`, 'regions', 'operators', 'schedulers'])
+    await fails(400, /this page does not support nonsense/, 'GET', `${path}?nonsense=1`);
+  for (const [name, path, body] of [
+    ['ttlSecond', 'config?ttlSecond=5', { 'leader-schedule-limit': 1 }],
+    ['remove-peer', 'config', { 'default-store-limit': { 'add-peer': 1, 'remove-peer': 1 } }],
+    ['ttlSecond', 'stores/limit?ttlSecond=5', { rate: 1 }],
+    ['force2', `store/${store}/label?force2`, { zone: 'z9' }],
+    ['ranges', 'schedulers', { name: 'evict-leader-scheduler', store_id: store, ranges: ['a', 'b'] }],
+    ['group', 'operators', { name: 'split-region', region_id: region, policy: 'usekey', keys: [hex('p3')], group: 'g' }],
+    ['the body', `store/${store}/state?state=Up`, { force: true }],
+  ]) await fails(400, new RegExp(`this page does not support ${name}$`), 'POST', path, body);
+  await fails(400, /there is no setting log.max-replicas/, 'POST', 'config', { 'log.max-replicas': 3 });
+  await fails(400, /can't be turned off/, 'POST', 'config', { 'enable-placement-rules': 'false' });
+  await succeeds('POST', 'config', { 'enable-placement-rules': 'true' });
+  for (const [why, path] of [
+    [/state must be 0/, 'stores?state=Tombstone'], [/state must be one of/, 'stores/check?state=asleep'], [/only type/, 'stores/limit?type=remove-peer'],
+    [/only format/, 'region/key/a?format=raw'], [/only once/, 'regions/size?limit=1&limit=2'], [/limit must be/, 'regions/size?limit=x'],
+    [/type must be/, `regions/store/${store}?type=witness`], [/kind must be/, 'operators?kind=x'], [/the id must be/, 'store/x'],
+    [/does not support timestamp/, 'schedulers?status=paused&timestamp=true'],
+  ]) await fails(400, why, 'GET', path);
+  for (const [method, path] of [['POST', 'leader/resign'], ['DELETE', 'stores'], ['GET', 'hotspot/regions/read']])
+    await fails(404, new RegExp(`${method} /pd/api/v1/${path} is not supported`), method, path);
+  const post = async (body, headers) => (await fetch(`http://${settings.pds[0]}/pd/api/v1/config`, { method: 'POST', body, headers })).status;
+  for (const body of ['{', '{"a":1,"a":2}', '{"\\ud800":1}']) assert.equal(await post(body), 400, body);
+  assert.equal(await post('{"leader-schedule-limit":1}', { origin: 'http://example.com' }), 403);
+  assert.deepEqual(await state(), before);
+});
+
 test('settings of PD by HTTP', async () => {
   const before = await show('config');
   assert.deepEqual(before.replication, { 'max-replicas': 3, 'location-labels': '', 'isolation-level': '' });
@@ -326,10 +388,14 @@ test('settings of PD by HTTP', async () => {
   await fails(400, /many is not valid/, 'POST', 'config', { 'leader-schedule-limit': 'many' });
   await fails(400, /must be a string, a number/, 'POST', 'config', { 'region-schedule-limit': 1, 'leader-schedule-limit': null });
   for (const body of [{}, [], 'text']) await fails(400, /expected a JSON object/, 'POST', 'config', body);
-  await fails(400, /^$/, 'POST', 'config');
+  await fails(400, /expected a JSON object/, 'POST', 'config');
   const schedule = { ...before.schedule, ...changed, 'leader-schedule-limit': 6 };
   const replication = { ...before.replication, 'location-labels': 'zone,host' };
   assert.deepEqual([await show('config'), await show('config/schedule'), await show('config/replicate')], [{ schedule, replication }, schedule, replication]);
+  for (const [given, shown] of [['1h30m', '90m'], ['30m0s', '30m'], ['1m0.5s', '60500ms']]) {
+    await succeeds('POST', 'config', { 'max-store-down-time': given });
+    assert.equal((await show('config/schedule'))['max-store-down-time'], shown);
+  }
   await succeeds('POST', 'config', { ...before.schedule, ...before.replication });
   assert.deepEqual(await show('config'), before);
 });
@@ -355,6 +421,10 @@ test('settings of stores by HTTP', async () => {
   await fails(404, /no store has these labels/, 'POST', 'stores/limit', { rate: 1, labels: { zone: 'z2' } });
   const { store, status } = await show(path);
   assert.deepEqual([status.leader_weight, status.region_weight, store.labels], [2, 0.5, [{ key: 'zone', value: 'z1' }]]);
+  assert.deepEqual(await show('labels'), [{ key: 'zone', value: 'z1' }]);
+  for (const [query, found] of [['name=zone&value=', [ids[0]]], ['name=ZONE&value=z%5B12%5D', [ids[0]]], ['name=zone&value=z2', []]])
+    assert.deepEqual((await show(`labels/stores?${query}`)).stores.map(s => s.store.id), found);
+  await fails(400, /name must be a regular expression/, 'GET', 'labels/stores?name=(');
   assert.deepEqual(await limits(), [40, 15, 15]);
   await succeeds('POST', 'stores/limit', { rate: 20 });
   assert.deepEqual(await limits(), [20, 20, 20]);
@@ -377,6 +447,8 @@ test('removal of a store by HTTP', async () => {
   await succeeds('POST', 'config', { 'replica-schedule-limit': 0, 'region-schedule-limit': 0, 'max-replicas': 2 });
   await succeeds('DELETE', path);
   assert.equal(await state(), 'Offline');
+  const queries = ['?state=0', '?state=1', '?state=2', '?state=0&state=1', '/check?state=Offline', '/check?state=up', '/check?state=Down'];
+  assert.deepEqual(await Promise.all(queries.map(async query => (await show(`stores${query}`)).count)), [2, 1, 0, 3, 1, 2, 0]);
   assert.ok((await show('regions/check/offline-peer')).count > 0);
   await fails(400, /only state that can be set is Up/, 'POST', `${path}/state?state=Tombstone`);
   await succeeds('POST', `${path}/state?state=Up`);
@@ -388,10 +460,27 @@ test('removal of a store by HTTP', async () => {
 test('lists of regions by HTTP', async () => {
   const { count } = await show('regions');
   assert.equal((await show(`regions/store/${(await storeIds())[0]}`)).count, count);
-  for (const order of ['size', 'keys', 'writeflow', 'readflow'])
+  for (const order of ['size', 'keys', 'writeflow', 'readflow', 'writequery', 'readquery', 'confver', 'version', 'key'])
     assert.equal((await show(`regions/${order}?limit=2`)).regions.length, 2);
   const keys = (await show('regions/keys')).regions.map(r => r.approximate_keys);
   assert.deepEqual(keys, keys.toSorted((a, b) => b - a));
+  const all = (await show('regions')).regions.map(r => r.id);
+  const listed = async path => (await show(path)).regions.map(r => r.id);
+  const middle = await show('region/key/p3');
+  const index = all.indexOf(middle.id);
+  assert.equal(typeof middle.approximate_size, 'number');
+  assert.deepEqual(await listed(`regions/sibling/${middle.id}`), [all[index - 1], all[index + 1]]);
+  assert.deepEqual(await listed(`regions/sibling/${all[0]}`), [all[1]]);
+  // pd-ctl escapes keys as in a query, even in a path.
+  assert.equal((await show('region/key/p3%FF%2F+')).id, middle.id);
+  assert.equal((await show('region/key/%FF')).id, all.at(-1));
+  for (const query of ['key=p3%00&end_key=p3%FF', 'key=7033&format=hex&limit=1'])
+    assert.deepEqual(await listed(`regions/key?${query}`), [middle.id]);
+  assert.deepEqual([await listed('regions/key?key=&limit=-1'), await show('regions/range-holes')], [all, []]);
+  const leads = `regions/store/${middle.leader.store_id}`;
+  assert.ok((await listed(`${leads}?type=leader`)).includes(middle.id));
+  assert.ok(!(await listed(`${leads}?type=follower`)).includes(middle.id));
+  assert.deepEqual(await listed(`${leads}?type=learner`), []);
   assert.equal((await show('regions/check/down-peer')).count, 0);
   await fails(400, /unknown check nonsense: use one of miss-peer/, 'GET', 'regions/check/nonsense');
   for (const unknown of [0, 999999]) await fails(404, /not found/, 'GET', `regions/store/${unknown}`);
@@ -408,14 +497,21 @@ test('schedulers by HTTP', async () => {
   assert.deepEqual(await added(), [`${evict}-${first}`, `${evict}-${second}`].sort());
   await succeeds('DELETE', `scheduler-config/${evict}/delete/${first}`);
   assert.deepEqual(await added(), [`${evict}-${second}`]);
+  assert.deepEqual(await show(`scheduler-config/${evict}/list`), { 'store-id-ranges': { [second]: [{ 'start-key': '', 'end-key': '' }] } });
   await succeeds('DELETE', `schedulers/${evict}`);
-  await succeeds('POST', 'schedulers', { name: 'scatter-range-scheduler', start_key: 'p2', end_key: 'p%FF', range_name: 'p' });
+  await succeeds('POST', 'schedulers', { name: 'scatter-range-scheduler', start_key: 'p2', end_key: 'p%FF' });
   assert.deepEqual(await added(), ['scatter-range-scheduler-7032-70FF']);
+  await succeeds('POST', 'schedulers', { name: 'scatter-range-scheduler', start_key: 'q', end_key: 'r', range_name: 'orders' });
+  await fails(400, /another range has the name orders/, 'POST', 'schedulers', { name: 'scatter-range', start_key: 's', range_name: 'orders' });
   await succeeds('DELETE', 'schedulers/scatter-range-scheduler-7032-70FF');
+  await succeeds('POST', 'schedulers/scatter-range-scheduler-orders', { delay: 600 });
+  assert.deepEqual(await added(), ['scatter-range-scheduler-orders']);
+  await succeeds('DELETE', 'schedulers/scatter-range-scheduler-orders');
 
   await succeeds('POST', 'schedulers/balance-leader-scheduler', { delay: 600 });
   for (const body of [{}, { delay: -1 }, { delay: 'long' }]) await fails(400, /delay must be/, 'POST', 'schedulers/balance-leader-scheduler', body);
   assert.deepEqual(await show('schedulers?status=paused'), ['balance-leader-scheduler']);
+  assert.equal((await show('schedulers/diagnostic/balance-leader-scheduler')).status, 'paused');
   await succeeds('POST', 'schedulers/all', { delay: 0 });
   assert.deepEqual(await show('schedulers?status=paused'), []);
 
@@ -455,6 +551,9 @@ test('operators by HTTP', async () => {
   await until('an operator is cancelled', async () =>
     await add({ name: 'transfer-leader', region_id: id, to_store_id: ids[round++ % 3] }) && (await http('DELETE', `operators/${id}`))[0] === 200);
   assert.ok((await show('operators/records')).some(o => o.region_id === id && o.status === 'CANCEL'));
+  const seconds = Math.floor(Date.now() / 1000);
+  assert.ok((await show(`operators/records?from=${seconds - 600}`)).length > 0);
+  assert.deepEqual([await show(`operators/records?from=${seconds + 600}`), await show('operators?kind=region')], [[], []]);
 
   await fails(400, /already has a peer/, 'POST', 'operators', { name: 'transfer-peer', region_id: id, from_store_id: ids[0], to_store_id: ids[1] });
   await fails(400, /store 999999/, 'POST', 'operators', { name: 'transfer-leader', region_id: id, to_store_id: 999999 });
@@ -481,14 +580,15 @@ test('placement rules by HTTP', async () => {
   assert.deepEqual(await show('config/rule/pd/some'), rule);
   // pd-ctl saves all the rules that it has loaded, the default rule too.
   const loaded = (await show('config/rules')).map(r => ({ ...r, action: 'add', is_witness: false }));
-  await succeeds('POST', 'config/rules/batch', [...loaded, { group_id: 'pd', id: 'some', action: 'del' }, { ...rule, id: 'other' }]);
+  await succeeds('POST', 'config/rules/batch', [...loaded, { ...rule, count: 0, action: 'del', delete_by_id_prefix: false }, { ...rule, id: 'other' }]);
   assert.deepEqual(await names(), ['default', 'other']);
   await succeeds('DELETE', 'config/rule/pd/other');
 
   for (const [why, change] of [
     [/group_id must be pd/, { group_id: 'tiflash' }], [/role must be/, { role: 'leader' }], [/not hexadecimal/, { start_key: 'xyz' }],
     [/count must be/, { count: -1 }], [/only 3/, { count: 4 }], [/op must be/, { label_constraints: [{ key: 'disk', op: 'like' }] }],
-    [/don't support location_labels/, { location_labels: ['zone'] }], [/default rule can't be changed/, { id: 'default' }],
+    [/does not support location_labels/, { location_labels: ['zone'] }], [/does not support index, override/, { index: 1, override: true }],
+    [/does not support except/, { label_constraints: [{ key: 'disk', op: 'notExists', except: 1 }] }], [/default rule can't be changed/, { id: 'default' }],
   ]) await fails(400, why, 'POST', 'config/rule', { ...rule, ...change });
   await fails(400, /list of rules/, 'POST', 'config/rules/batch', rule);
   await fails(400, /action must be/, 'POST', 'config/rules/batch', [rule, { ...rule, action: 'move' }]);
