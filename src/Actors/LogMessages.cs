@@ -89,6 +89,10 @@ internal static class LogMessages
         "TKA121 Region {RegionId}: removed {RecordCount} records of old versions, up to safe point {SafePoint}",
         regionId, recordCount, safePoint);
 
+    public static void EvidenceNotSaved(this ILoggingAdapter log, string directory, Exception cause) => log.Warning(
+        "TKA188 Cannot write to {Directory}, so after a restart this node may not notice that it or another node has lost writes: {Reason}",
+        directory, cause.Message);
+
     public static void StoresFileNotWritten(this ILoggingAdapter log, string file, Exception cause) =>
         log.Warning("TKA122 Cannot save the addresses of the other stores in {File}: {Reason}", file, cause.Message);
 

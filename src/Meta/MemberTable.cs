@@ -190,6 +190,14 @@ internal static class MemberTable
         return next;
     }
 
+    /// <summary>Returns the table in which only the survivor is not removed. The survivor needn't be in the table yet.</summary>
+    public static MetaMemberTable WithOnly(MetaMember survivor, MetaMemberTable table)
+    {
+        var kept = Find(table, survivor.Id) ?? new Entry { Id = survivor.Id, First = true };
+        var removed = new MetaMemberTable { Members = { table.Members.Select(m => new Entry(m) { Removed = true, Replaces = 0 }) } };
+        return With(removed, new Entry(kept) { Address = survivor.Address, Removed = false, Replaces = 0 }).Table;
+    }
+
     public static string Show(MetaMemberTable table) =>
         $"[{string.Join(", ", table.Members.Where(m => !m.Removed).Select(m => $"{m.Id}@{m.Address}"))}]";
 

@@ -61,6 +61,16 @@ internal sealed class MetaAdmission
         return BinaryPrimitives.ReadUInt64BigEndian(hash.GetHashAndReset());
     }
 
+    /// <summary>Returns the token of a new directory.</summary>
+    public static ByteString NewToken() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16));
+
+    /// <summary>
+    /// Returns whether a notice says that this member's group was replaced. A group that was itself replaced later can't say that of its
+    /// successor, because the successor's members have higher ids.
+    /// </summary>
+    public bool IsSupersededBy(MetaGroupSuperseded notice, ulong clusterId) =>
+        clusterId != 0 && notice.ClusterId == clusterId && notice.GroupId != GroupIdOf(Membership) && _self < notice.FounderId;
+
     private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
 
     /// <summary>Returns the hellos for all members that haven't recorded this directory's token. They have to be sent repeatedly.</summary>

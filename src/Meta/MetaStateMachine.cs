@@ -35,6 +35,13 @@ internal static class MetaStateMachine
 
     // ---- events
 
+    /// <summary>Appends an event after the highest stored one. Only for a group that isn't running.</summary>
+    public static void AppendNext(string persistenceId, IMetaRows rows, MetaEvent next)
+    {
+        var numbered = new MetaEvent(next) { SequenceNr = HeadOf(persistenceId, rows).Highest + 1 };
+        Append(new Command.AppendEvents { PersistenceId = persistenceId, Events = { numbered } }, rows);
+    }
+
     private static MetaResult Append(Command.AppendEvents append, IMetaRows rows)
     {
         var (id, events) = (append.PersistenceId, append.Events);

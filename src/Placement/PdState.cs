@@ -63,6 +63,7 @@ internal sealed class PdState
     private readonly RegionTracker _tracker;
     private readonly GcPlanner _gc;
     private readonly UnsafeRecovery _recovery;
+    private readonly StateReset _reset;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
     /// <param name="metaMembers">Returns the current members of the meta group.</param>
@@ -158,6 +159,8 @@ internal sealed class PdState
         _recovery = new UnsafeRecovery(_cluster, _ids, _stores, Regions, _replicas);
         On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
         On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
+
+        _reset = new StateReset(_cluster, _incarnations, _ids, _stores, _replicas);
 
         // Not persisted: regions repeat their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
@@ -338,6 +341,10 @@ internal sealed class PdState
                 break;
             case IdWindowExtended extended:
                 _ids.WindowEnd = extended.End;
+                break;
+            case PdStateReset reset:
+                _reset.Apply(reset);
+                _settings.Refresh();
                 break;
             case MemberUrlsChanged changed:
                 _members.Put(changed.Member);

@@ -10,6 +10,7 @@ namespace TiKvActors.Storage;
 ///   column family        key                                           value                         written by
 ///   default|lock|write   'z' region key                                stored value                  appliers, snapshot installation
 ///   default              01 01                                         StoreIdentity                 StoreEngines
+///   default              01 05                                         number(8) of the last sync    Watermark
 ///   default              01 04 key of MetaRegion                       see MetaRegion                appliers, snapshot installation
 ///   raft                 01 02 region(8) 03                            RaftApplyState                appliers, with the data
 ///   raft                 01 02 region(8) 04                            ApplyingSnapshot              snapshot installation
@@ -17,6 +18,8 @@ namespace TiKvActors.Storage;
 ///
 /// raft/   (one column family, default)
 ///                        01 01                                         StoreIdentity                 StoreEngines
+///                        01 05                                         number(8) of the last sync    Watermark
+///                        01 06 number(8) of its first sync             JournalPosition               journal, for each incarnation
 ///                        02 number(8) sequence(8)                      event record (JournalRecord)  journal
 ///                        03 persistence id (UTF-8)                     01 number(8)                  journal, with the id's first record
 ///                        04 number(8)                                  01 highest(8) deleted(8)      journal, when events are deleted
@@ -37,6 +40,8 @@ internal static class Keys
     private const byte RegionRaft = 0x02;
     private const byte RegionMeta = 0x03;
     private const byte MetaGroup = 0x04;
+    private const byte LastSync = 0x05;
+    private const byte JournalIncarnation = 0x06;
     private const byte ApplyStateSuffix = 0x03;
     private const byte ApplyingSnapshotSuffix = 0x04;
     private const byte RegionStateSuffix = 0x01;
@@ -57,6 +62,19 @@ internal static class Keys
     public static byte[] JournalEnd => [byte.MaxValue];
 
     public static ReadOnlySpan<byte> StoreIdentity => [LocalPrefix, 0x01];
+
+    public static ReadOnlySpan<byte> Watermark => [LocalPrefix, LastSync];
+
+    public static byte[] IncarnationsStart => [LocalPrefix, JournalIncarnation];
+
+    public static byte[] IncarnationsEnd => [LocalPrefix, JournalIncarnation + 1];
+
+    public static byte[] Incarnation(ulong firstSync)
+    {
+        byte[] key = [.. IncarnationsStart, .. new byte[sizeof(ulong)]];
+        BinaryPrimitives.WriteUInt64BigEndian(key.AsSpan(2), firstSync);
+        return key;
+    }
 
     public static byte[] ApplyState(ulong regionId) => Region(RegionRaft, regionId, ApplyStateSuffix);
 

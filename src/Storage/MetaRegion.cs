@@ -27,6 +27,9 @@ public static class MetaRegion
     private const byte SnapshotPrefix = 0x04;
     private const byte RecordPrefix = 0x05;
 
+    /// <summary>The exclusive end of all rows.</summary>
+    public static byte[] End => [byte.MaxValue];
+
     public static byte[] Head(string persistenceId) => Named(HeadPrefix, persistenceId, 0);
 
     public static byte[] Event(string persistenceId, long sequenceNr) => Numbered(EventPrefix, persistenceId, sequenceNr);

@@ -28,11 +28,19 @@ public sealed class IdentityMismatchException(string directory, string what, str
     $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "
         + $"{what} {expected}, or an empty one");
 
+/// <summary>
+/// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged, or its meta group
+/// was replaced. The directory must never be used again.
+/// </summary>
+public sealed class StaleDirectoryException(string message) : StorageException(message);
+
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
 public sealed class CorruptionException : StorageException
 {
     internal const string Remedy =
         "This store must not be started again. Replace it by a new store, which copies the data from the other stores.";
+
+    internal const string RemedyForMissingFiles = $"If you still have the files, put them back. If not: {Remedy}";
 
     public CorruptionException(string file, string what, Exception cause) : base($"corruption in {file}: {what}", cause)
     {

@@ -309,7 +309,7 @@ public class ServerTests(ITestOutputHelper print)
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
         await load.ProgressAsync();
         Assert.Equal(0, await cluster[2].TerminateAsync());
-        CopyDirectory(root.File("node-2"), root.File("node-3"));
+        TemporaryDirectory.Copy(root.File("node-2"), root.File("node-3"));
         await cluster.Launch(2, "--role store").ReadyAsync();
         await load.ProgressAsync();
 
@@ -327,16 +327,6 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     private const string Ssl = "akka.remote.dot-netty.tcp";
-
-    private static void CopyDirectory(string from, string to)
-    {
-        foreach (var file in Directory.GetFiles(from, "*", SearchOption.AllDirectories))
-        {
-            var copy = Path.Combine(to, Path.GetRelativePath(from, file));
-            Directory.CreateDirectory(Path.GetDirectoryName(copy)!);
-            File.Copy(file, copy);
-        }
-    }
 
     [Theory]
     [InlineData("the roles \"client,pd\" are not allowed", "--role", "client,pd")]

@@ -19,6 +19,18 @@ public sealed class MemberTableTests
     private ulong[] _living = [1, 2, 3];
 
     [Fact]
+    public void Ids_of_the_members_that_a_survivor_gives_up_cannot_be_used_again()
+    {
+        Accepted(MemberChanges.Replace(2, 4, "host-4:1"));
+        var survivor = new MetaMember { Id = 2, Address = "moved:1" };
+        (_table, _voters, _living) = (MemberTable.WithOnly(survivor, _table), [2], [2]);
+        Assert.Equal([survivor], MemberTable.Present(_table));
+        foreach (var id in new ulong[] { 1, 3, 4 })
+            Assert.Contains("cannot be used again", Refused(MemberChanges.Add(id, "host-1:1")));
+        Accepted(MemberChanges.Add(5, "host-1:1"));
+    }
+
+    [Fact]
     public void Repeated_addition_changes_nothing()
     {
         Accepted(MemberChanges.Add(4, "host-4:1"));

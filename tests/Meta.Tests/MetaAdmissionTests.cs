@@ -155,6 +155,13 @@ public sealed class MetaAdmissionTests
         Assert.Equal([1, 2, 3], region.Peers.Select(p => p.Id));
     }
 
+    [Theory]
+    [InlineData(7, 101, true)]
+    [InlineData(8, 101, false)]
+    [InlineData(7, 1, false)]
+    public void Member_is_superseded_only_by_a_later_group_of_its_own_cluster(ulong clusterId, ulong founderId, bool expected) =>
+        Assert.Equal(expected, Open(2).IsSupersededBy(new() { ClusterId = clusterId, GroupId = 99, FounderId = founderId }, clusterId: 7));
+
     private static MetaMember Member(ulong id) => new() { Id = id, Address = $"node-{id}:1" };
 
     private static MetaMembership NewDirectory(ulong id, string token) => new() { MemberId = id, Token = ByteString.CopyFromUtf8(token) };

@@ -391,4 +391,45 @@ public sealed class PdStateTests
         Assert.Equal(ErrorType.RegionNotFound, Ask<AskBatchSplitResponse>(
             new AskBatchSplitRequest { Header = Header, Region = Part(77, "", "", 2), SplitCount = 1 }).Header.Error.Type);
     }
+
+    [Fact]
+    public void Reset_skips_ids_and_timestamps_and_keeps_what_PD_knows()
+    {
+        Bootstrap();
+        Persist([_pd.ExtendTimestamps(end: 9_000, TimeSpan.FromSeconds(2))]);
+        var (issued, first) = (Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id, _pd.ToSnapshot().FirstRegion);
+        Persist([Reset(new Store { Id = 3, Address = "old:3" }, new Store { Id = 77, Address = "host:77" })]);
+        Restart();
+        Assert.True(Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id > issued + 1_000_000);
+        Assert.Equal(9_000 + 3_000, _pd.TimestampWindow!.End);
+        Assert.Equal(["host:1", "host:2", "host:3", "host:77"], _pd.Stores.Select(s => s.Address).Order());
+        Assert.Equal(first, _pd.ToSnapshot().FirstRegion);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Reset_without_any_state_makes_PD_learn_the_regions_instead_of_creating_one(bool throughSnapshot)
+    {
+        _journal.Clear();
+        _pd = New();
+        Persist([Reset(new Store { Id = 1, Address = "host:1" })]);
+        Restart(throughSnapshot);
+        Bootstrap();
+        Assert.Equal((Cluster, 0, 5_000 + 3_000), (_pd.ClusterId, _pd.Regions.Count, _pd.TimestampWindow!.End));
+        Heartbeat(Part(4, "", "", 2));
+        Assert.Equal(4ul, Ask<GetRegionResponse>(new GetRegionRequest { Header = Header }).Region.Id);
+        Assert.Equal(5u, Ask<GetClusterConfigResponse>(new GetClusterConfigRequest { Header = Header }).Cluster.MaxPeerCount);
+        Assert.True(Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id > 500 + 1_000_000);
+    }
+
+    private static PdStateReset Reset(params Store[] stores) => new()
+    {
+        Identity = new ClusterIdentityDecided { ClusterId = Cluster, ApiVersion = APIVersion.V2 },
+        Stores = { stores },
+        Replicas = 5,
+        HighestId = 500,
+        TimeMillis = 5_000,
+        SkippedMillis = 3_000,
+    };
 }

@@ -8,6 +8,7 @@ public sealed class DamagedLogTests : IDisposable
 {
     private readonly TestStore _store = new();
     private readonly TestStore _copy = new(open: false);
+    private byte[] _markBeforeLastSync = [];
 
     public void Dispose()
     {
@@ -19,7 +20,7 @@ public sealed class DamagedLogTests : IDisposable
     public async Task A_torn_end_of_the_journals_log_loses_only_the_last_record()
     {
         await AppendTen();
-        var log = CopiedLog("raft");
+        var log = CopiedLogDuringLastSync();
         Resize(log, new FileInfo(log).Length - 3);
         _copy.Reopen();
         Assert.Equal(Enumerable.Range(1, 9).Select(n => (long)n), Numbers(_copy));
@@ -53,7 +54,7 @@ public sealed class DamagedLogTests : IDisposable
         await AppendTen();
         var synced = new FileInfo(CopiedLog("raft")).Length;
         await AppendAsync(11, 100_000);
-        var log = CopiedLog("raft");
+        var log = CopiedLogDuringLastSync();
         var tail = Bytes(log)[(int)synced..];
         var random = new Random(1);
         if (what == "zeros")
@@ -91,7 +92,7 @@ public sealed class DamagedLogTests : IDisposable
         }
     }
 
-    /// <summary>A limit of the detection: a last record with several wrong bits looks like an incomplete write.</summary>
+    /// <summary>A last record with several wrong bits looks like an incomplete write. Only the watermark shows the loss.</summary>
     [Fact]
     public async Task Several_wrong_bits_in_the_last_record_are_taken_for_a_torn_end()
     {
@@ -101,6 +102,7 @@ public sealed class DamagedLogTests : IDisposable
         var log = CopiedLog("raft");
         Flip(log, last + 30);
         Assert.Equal(last, WriteAheadLog.CutTornEnd(Path.GetDirectoryName(log)!)!.Offset);
+        Assert.Contains("durable writes are missing", Assert.Throws<CorruptionException>(() => _copy.Reopen()).Message);
     }
 
     [Fact]
@@ -292,8 +294,19 @@ public sealed class DamagedLogTests : IDisposable
             await AppendAsync(n, 200);
     }
 
-    private Task AppendAsync(long n, int bytes) =>
-        _store.Engines.Journal.AppendAsync("a", [(n, JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[bytes])))]);
+    private Task AppendAsync(long n, int bytes)
+    {
+        _markBeforeLastSync = Bytes(Path.Combine(_store.Directory, "raft.mark"));
+        return _store.Engines.Journal.AppendAsync("a", [(n, JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[bytes])))]);
+    }
+
+    /// <summary>Like <see cref="CopiedLog"/>, for a crash before the journal's last write was known to be durable.</summary>
+    private string CopiedLogDuringLastSync()
+    {
+        var log = CopiedLog("raft");
+        File.WriteAllBytes(Path.Combine(_copy.Directory, "raft.mark"), _markBeforeLastSync);
+        return log;
+    }
 
     /// <summary>Copies the files as a crash would leave them. Returns the path of the engine's largest log in the copy.</summary>
     private string CopiedLog(string engine)

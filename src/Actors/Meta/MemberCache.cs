@@ -31,7 +31,8 @@ internal sealed class MemberCache
         _file = directory.Length == 0 ? null : Path.Combine(directory, "members");
         _log = log;
         _current = new Contents(new MetaMemberBook(), listed);
-        if (Read() is { } book)
+        // If the table knows none of the configured members, it is that of a group which was lost and replaced.
+        if (Read() is { Table: { } table } book && listed.Any(m => MemberTable.Find(table, m.Id) is not null))
             _current = ContentsOf(book) ?? _current;
     }
 

@@ -1,6 +1,4 @@
-using System.Security.Cryptography;
 using Akka.Actor;
-using Google.Protobuf;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Meta;
 using TiKvActors.Protocol;
@@ -47,6 +45,14 @@ internal sealed partial class MetaGroup : PeerSupervisor
     {
         public static readonly SendHello Instance = new();
     }
+
+    private sealed class NotifySuperseded
+    {
+        public static readonly NotifySuperseded Instance = new();
+    }
+
+    /// <summary>The longest time for which a member of a lost group can run unnoticed, if it returns.</summary>
+    private static readonly TimeSpan _supersededInterval = TimeSpan.FromSeconds(2);
 
     private readonly IReadOnlyList<MetaMember> _listed;
     private readonly ulong _self;
@@ -109,7 +115,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
         var start = state is null ? null : PeerStates.StartOf(engines.Data, self, state);
         if (engines.MetaMembership is not { } membership || membership.MemberId != self)
         {
-            membership = new MetaMembership { MemberId = self, Token = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16)) };
+            membership = new MetaMembership { MemberId = self, Token = MetaAdmission.NewToken() };
             engines.SetMetaMembership(membership);
         }
 
@@ -153,6 +159,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
 
     protected override ulong GroupId => MetaAdmission.GroupIdOf(_admission.Membership);
 
+    private ulong ClusterId => _client.Identity.Current?.ClusterId ?? 0;
+
     /// <summary>
     /// Returns the first configuration. Once the group is founded, it never changes, except for addresses in the configured list.
     /// </summary>
@@ -168,7 +176,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
             Sender.Tell(new HandedOver(0));
         else if (message is MetaRequest request)
             Reply(request).Send(new MetaResponse { Error = RegionErrors.RegionNotInitialized(MetaRegion.Id) });
-        else if (message is not (MetaHello or MetaHelloResponse or StoreRaftBatch or SnapshotChunkRequest or PeerMessage.GetStatus))
+        else if (message is not (MetaHello or MetaHelloResponse or MetaGroupSuperseded or StoreRaftBatch or SnapshotChunkRequest
+            or PeerMessage.GetStatus))
             Unhandled(message);
     }
 
@@ -316,6 +325,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         _peers.Load(new StoreStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
         StartTicks();
         Timers.StartPeriodicTimer("members", CheckMembers.Instance, TimeSpan.Zero, _settings.Meta.MemberCheckInterval);
+        if (_admission.Membership.Superseded.Count > 0)
+            Timers.StartPeriodicTimer("superseded", NotifySuperseded.Instance, TimeSpan.Zero, _supersededInterval);
     }
 
     private void Serving(object message)
@@ -333,6 +344,18 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 break;
             case MetaRequest request:
                 OnRequest(request);
+                break;
+            case NotifySuperseded:
+                var news = new MetaGroupSuperseded { ClusterId = ClusterId, GroupId = GroupId, FounderId = _self };
+                foreach (var lost in _admission.Membership.Superseded)
+                    Context.ActorSelection(NodePaths.UserActor(Context.System, lost.Address, NodePaths.MetaName)).Tell(news, Self);
+                break;
+            case MetaGroupSuperseded notice when _admission.IsSupersededBy(notice, ClusterId):
+                throw new StaleDirectoryException(
+                    $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was given up for lost. "
+                        + $"Member {notice.FounderId} at {Sender.Path.Address.Host}:{Sender.Path.Address.Port} has founded a new one. "
+                        + "To join the cluster, start this node with an empty directory and the new seeds");
+            case MetaGroupSuperseded:
                 break;
             case PeerMessage.GetStatus:
                 _services.Router.Find(MetaRegion.Id)?.Forward(message);
@@ -390,7 +413,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
         return error;
     }
 
-    protected override string Name => $"member {_self} of the meta group";
+    protected override string NameOf(ulong id) => $"member {id} of the meta group";
 
     protected override void AskForAddresses()
     {

@@ -308,8 +308,24 @@ public sealed class TikvExtension : IExtension
             if (!_terminated)
                 StorageExtension.Get(_system).Detach();
             Snapshots.CloseAll();
+            // The disk of a failed engine may hang.
+            if (!_open.Journal.Failed.IsCompleted && !_open.Data.Failed.IsCompleted)
+                TrySave(_open.SaveWitness);
             close(_open);
             _open = null;
+        }
+    }
+
+    /// <summary>Writes a file without which the node can go on, or close. Logs a failure.</summary>
+    internal void TrySave(System.Action save)
+    {
+        try
+        {
+            save();
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            _system.Log.EvidenceNotSaved(Settings.DataDirectory, e);
         }
     }
 

@@ -1,3 +1,4 @@
+using Akka;
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Gateway;
@@ -7,6 +8,7 @@ using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Nodes;
@@ -40,6 +42,14 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         public static readonly OpenNow Instance = new();
     }
+
+    private sealed class SaveWitness
+    {
+        public static readonly SaveWitness Instance = new();
+    }
+
+    /// <summary>How much of what it has seen of other nodes' journals a node forgets if it crashes.</summary>
+    private static readonly TimeSpan _witnessInterval = TimeSpan.FromSeconds(3);
 
     private readonly TikvSettings _settings;
     private readonly TikvExtension _extension;
@@ -206,6 +216,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         if (_settings.StoreEnabled)
             Start(Store.Props(_settings, node, _extension.Address, _extension.Clients), "store");
         Start(RequestGateway.Props(_settings, node), "kv");
+        Timers.StartPeriodicTimer("witness", SaveWitness.Instance, _witnessInterval);
         _extension.Node = node;
         _extension.WhyClosed = null;
         _extension.Engines = opened.Engines;
@@ -238,7 +249,15 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
                 _parts.Remove(terminated.ActorRef);
                 StopParts($"actor {terminated.ActorRef.Path.Name} has stopped{(_failure is null ? "" : $": {_failure.Message}")}");
                 break;
-            case EnginesFailed:
+            case SaveWitness:
+                var (extension, engines) = (_extension, _engines!);
+                _slowWorker.Tell(new SlowWorker.Run("saving the witness", () =>
+                {
+                    extension.TrySave(engines.SaveWitness);
+                    return Done.Instance;
+                }));
+                break;
+            case EnginesFailed or Done:
                 break;
             default:
                 Unhandled(message);
@@ -250,6 +269,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         _log.EnginesClosing(_settings.DataDirectory, why);
         _extension.WhyClosed = why;
+        Timers.Cancel("witness");
         _extension.Engines = null;
         _extension.Node = null;
         Become(Stopping);
@@ -271,9 +291,12 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private void Close()
     {
         Become(Closing);
-        var extension = _extension;
+        var (extension, engines, failure) = (_extension, _engines!, _failure);
         _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
         {
+            // Otherwise the node could vote again after a restart, as long as the node that knows better is away.
+            if (failure is StaleDirectoryException stale)
+                extension.TrySave(() => engines.MarkStale(stale));
             extension.CloseEngines();
             return Closed.Instance;
         }));

@@ -33,9 +33,6 @@ internal abstract partial class PeerSupervisor
     /// <summary>Whether the node has begun to shut down.</summary>
     protected bool IsStopping => !_handOverWanted.IsNobody();
 
-    /// <summary>The name used in log messages.</summary>
-    protected abstract string Name { get; }
-
     /// <summary>Called before the peers transfer their leadership.</summary>
     protected virtual void OnHandOver()
     {
@@ -72,7 +69,7 @@ internal abstract partial class PeerSupervisor
     private void EndHandOver()
     {
         Timers.Cancel(HandOverTimer);
-        _log.LeadersMoved(Name, _handingOver.Count);
+        _log.LeadersMoved(NameOf(_services.StoreId), _handingOver.Count);
         _handOverWanted.Tell(new HandedOver(_handingOver.Count));
         _handingOver.Clear();
     }

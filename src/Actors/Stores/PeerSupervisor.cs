@@ -10,6 +10,7 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Stores;
 
@@ -85,6 +86,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     /// <summary>The id of the meta group that this node is a member of; 0 if it isn't a member, or the group is not known.</summary>
     protected virtual ulong GroupId => 0;
+
+    /// <summary>Returns the name of a store, or of a member of the meta group, for messages and for the journal's witness.</summary>
+    protected abstract string NameOf(ulong id);
 
     /// <summary>Requests the addresses of other stores. Called repeatedly while an address is missing.</summary>
     protected abstract void AskForAddresses();
@@ -289,6 +293,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             return;
         }
 
+        if (batch.Journal is { } report && !_node.Engines.Witness.Accept(NameOf(from), report))
+        {
+            throw new StaleDirectoryException(
+                $"data directory {_node.Engines.Directory} lacks writes that it has acknowledged: {NameOf(from)} has seen sync "
+                    + $"{report.Seen.Number} of its journal. The directory was replaced by an older copy, or the disk has lost synced "
+                    + "writes. It must not be used again. Replace the node by a new one, which copies the data from the other nodes");
+        }
+
         _hibernated.Heard(from, batch.Header.Incarnation, now);
         foreach (var message in batch.Batch?.Msgs ?? [])
             _peers.Deliver(message);
@@ -328,7 +340,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         if (!_services.Links.TryGetValue(storeId, out var link))
         {
-            var props = StoreLink.Props(HeaderTo(storeId), _actorName, _settings.Link, _services.Queues)
+            var (witness, name) = (_node.Engines.Witness, NameOf(storeId));
+            var props = StoreLink.Props(HeaderTo(storeId), () => witness.ReportFor(name), _actorName, _settings.Link, _services.Queues)
                 .WithDispatcher("tikv.dispatchers.store");
             link = Context.ActorOf(props, $"link-{storeId}");
             _services.Links[storeId] = link;

@@ -42,7 +42,7 @@ internal sealed partial class Store : PeerSupervisor
             Join();
     }
 
-    protected override string Name => $"store {_services.StoreId}";
+    protected override string NameOf(ulong id) => $"store {id}";
 
     protected override void PostStop() => _node.Services = null;
 

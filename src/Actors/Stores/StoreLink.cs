@@ -42,6 +42,7 @@ internal sealed class StoreLink : UntypedActor
 
     private readonly Queue<RaftMessage> _waiting = new();
     private readonly StoreHeader _header;
+    private readonly Func<JournalReport> _report;
     private readonly string _actorName;
     private readonly LinkSettings _settings;
     private readonly StoreQueues _queues;
@@ -51,17 +52,19 @@ internal sealed class StoreLink : UntypedActor
     private bool _flushing;
     private long _dropped;
 
-    public StoreLink(StoreHeader header, string actorName, LinkSettings settings, StoreQueues queues)
+    public StoreLink(StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues)
     {
         _queues = queues;
         _header = header;
+        _report = report;
         _actorName = actorName;
         _settings = settings;
     }
 
+    /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
     /// <param name="queues">Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.</param>
-    public static Props Props(StoreHeader header, string actorName, LinkSettings settings, StoreQueues queues) =>
-        Akka.Actor.Props.Create(() => new StoreLink(header, actorName, settings, queues));
+    public static Props Props(StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues) =>
+        Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues));
 
     protected override void OnReceive(object message)
     {
@@ -73,28 +76,31 @@ internal sealed class StoreLink : UntypedActor
             case SignOfLife:
                 // Waiting messages are a sign of life as well.
                 if (_waiting.Count == 0)
-                    _store?.Tell(new StoreRaftBatch { Header = _header });
+                    Send(new StoreRaftBatch());
                 break;
             case Probe probe:
                 _store?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
                 break;
             case WantsSafeTs:
-                _store?.Tell(new StoreRaftBatch { Header = _header, WantsSafeTs = true });
+                Send(new StoreRaftBatch { WantsSafeTs = true });
                 break;
             case CheckLeaderRequest request:
-                _store?.Tell(new StoreRaftBatch { Header = _header, CheckLeader = request });
+                Send(new StoreRaftBatch { CheckLeader = request });
                 break;
             case CheckLeaderResponse response:
-                _store?.Tell(new StoreRaftBatch { Header = _header, LeadersChecked = response });
+                Send(new StoreRaftBatch { LeadersChecked = response });
                 break;
             case Flush:
                 _flushing = false;
-                Send();
+                SendWaiting();
                 break;
             case AddressKnown known when known.Address != _address:
                 _address = known.Address;
                 _store = Context.ActorSelection(NodePaths.UserActor(Context.System, known.Address, _actorName));
-                Send();
+                // If one of the two stores has lost writes, it should learn that before it votes for a third one.
+                if (_report().Seen is not null)
+                    Send(new StoreRaftBatch());
+                SendWaiting();
                 break;
             case AddressKnown:
                 break;
@@ -130,7 +136,13 @@ internal sealed class StoreLink : UntypedActor
             _log.MessagesDropped(_header.ToStoreId, _dropped);
     }
 
-    private void Send()
+    private void Send(StoreRaftBatch batch)
+    {
+        (batch.Header, batch.Journal) = (_header, _report());
+        _store?.Tell(batch);
+    }
+
+    private void SendWaiting()
     {
         if (_store is null)
             return;
@@ -150,7 +162,7 @@ internal sealed class StoreLink : UntypedActor
             }
 
             _queues.Linking.Leave(batch.Msgs.Count);
-            _store.Tell(new StoreRaftBatch { Header = _header, Batch = batch });
+            Send(new StoreRaftBatch { Batch = batch });
         }
     }
 

@@ -14,7 +14,11 @@ internal static class UnsafeCommand
     private static readonly Option<bool> _yes = new("--yes") { Description = "Don't ask before each step" };
 
     public static Command Create(CommonOptions common, KeyNotation keys) =>
-        new("unsafe", "Last resorts that can lose data: recover\n\nExample: ./tkv ctl unsafe recover 4 5") { Recover(common, keys) };
+        new("unsafe", "Last resorts that can lose data: recover, reset-pd\n\nExample: ./tkv ctl unsafe recover 4 5")
+        {
+            Recover(common, keys),
+            ResetPdCommand.Create(common, _yes, ConfirmAsync),
+        };
 
     private static Command Recover(CommonOptions common, KeyNotation keys)
     {

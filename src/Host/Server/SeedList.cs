@@ -20,11 +20,15 @@ internal static partial class SeedList
     /// <param name="host">The node's own host. If it is a name of the loopback address, seeds on loopback get the same name.</param>
     /// <param name="founders">The first members of the meta group, if the node's directory belongs to one: they keep their ids.</param>
     /// <exception cref="CommandException">A seed is malformed, or only some of the seeds have an id.</exception>
-    public static IReadOnlyList<string> Number(IEnumerable<string> seeds, string host, IReadOnlyCollection<MetaMember> founders)
+    public static IReadOnlyList<string> Number(IEnumerable<string> seeds, string host, IReadOnlyCollection<MetaMember> founders) =>
+        [.. Members(seeds, host, founders).Select(Text)];
+
+    /// <inheritdoc cref="Number"/>
+    public static IReadOnlyList<MetaMember> Members(IEnumerable<string> seeds, string host, IReadOnlyCollection<MetaMember> founders)
     {
         var members = seeds.Select(seed => Parse(seed, host)).ToList();
         if (members.All(m => m.Id != 0))
-            return [.. members.Select(Text)];
+            return members;
         if (members.Find(m => m.Id != 0) is { } numbered)
             throw new CommandException(ExitCode.BadUsage, $"--seed {Text(numbered)}: either all seeds have an id, or none has");
         // Earlier versions numbered the seeds in the order in which they were given.
@@ -37,7 +41,7 @@ internal static partial class SeedList
         var unknown = members.Where(m => m.Id == 0);
         foreach (var member in (areSorted ? unknown.OrderBy(m => SortKey(m.Address), StringComparer.Ordinal) : unknown).ToList())
             member.Id = moved.TryDequeue(out var id) ? id : ++next;
-        return [.. members.OrderBy(m => m.Id).Select(Text)];
+        return [.. members.OrderBy(m => m.Id)];
     }
 
     private static MetaMember Parse(string seed, string host)

@@ -22,6 +22,8 @@ internal static class CommandHints
         (@"AdminApi\.SetReplicasAsync\((\d+)\)", "./tkv ctl region replicate $1"),
         (@"AdminApi\.RecoverRegionsAsync\(\[(\d+)\], isConfirmed: true\)", "./tkv ctl unsafe recover $1"),
         (@"created with tikv\.pd\.api-version = ", "created with ./tkv playground --api "),
+        ("the former PD nodes must be given", "give its former seeds with --seed"),
+        ("the address must be given", "give it with --address"),
         (@"(listed in|check) tikv\.meta\.members", "$1 --seed (tikv.meta.members)"),
     ];
 

@@ -221,6 +221,7 @@ public static class Manifests
 
         ("mH", MetaHello.Descriptor),
         ("mHr", MetaHelloResponse.Descriptor),
+        ("mS", MetaGroupSuperseded.Descriptor),
         ("mR", MetaRequest.Descriptor),
         ("mRr", MetaResponse.Descriptor),
         ("mM", MetaMembersRequest.Descriptor),
@@ -272,6 +273,7 @@ public static class Manifests
         ("dIS", IncarnationStarted.Descriptor),
         ("dIR", IncarnationReleased.Descriptor),
         ("dTW", TimestampWindowExtended.Descriptor),
+        ("dRS", PdStateReset.Descriptor),
         ("dSP", SafePointsChanged.Descriptor),
         ("dKC", KeyspaceChanged.Descriptor),
         ("dKK", KeyKindChosen.Descriptor),

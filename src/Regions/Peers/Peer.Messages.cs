@@ -39,7 +39,8 @@ internal sealed partial class Peer
 
         if (IsFromStalePeer(message))
         {
-            if (message.Message is null or { MsgType: MessageType.MsgRequestVote or MessageType.MsgRequestPreVote })
+            if (message.Message is null or { MsgType: MessageType.MsgRequestVote or MessageType.MsgRequestPreVote }
+                || IsFromFormerLeader(message.Message))
                 Out.Messages.Add(TombstoneReply(message));
             return;
         }
@@ -113,6 +114,13 @@ internal sealed partial class Peer
     private bool IsFromStalePeer(RaftMessage message) =>
         IsInitialized && message.RegionEpoch is { } epoch && epoch.IsOlderThan(Region.RegionEpoch)
         && RegionState.FindPeer(Region, message.FromPeer.Id) is null;
+
+    /// <summary>
+    /// Returns whether a peer still leads although the region has another leader. Peers that were given up for lost can form a majority
+    /// of their old configuration if they return, and then never campaign.
+    /// </summary>
+    private bool IsFromFormerLeader(Message message) =>
+        message.MsgType == MessageType.MsgHeartbeat && _raft.LeaderId != 0 && _raft.LeaderId != message.From;
 
     private RaftMessage TombstoneReply(RaftMessage message) => new()
     {

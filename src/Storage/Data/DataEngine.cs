@@ -14,6 +14,7 @@ public sealed partial class DataEngine : IDataEngine
 {
     private readonly UseGate _gate;
     private readonly RocksDb _db;
+    private readonly Watermark _watermark;
     private readonly ColumnFamilyHandle[] _families;
     private readonly FailPoints _failPoints;
     private readonly string _path;
@@ -36,8 +37,7 @@ public sealed partial class DataEngine : IDataEngine
         var settings = options.Settings.Data;
         var families = ColumnFamilies.Physical;
         // After a power failure the unsynced end of the log may be torn. Everything before it is a consistent state, and the peers apply
-        // the rest again from the Raft log. If that state is older than the oldest entry in the Raft log, the peer notices: its applied
-        // index is below its truncated index.
+        // the rest again from the Raft log. If a synced part is missing, the watermark notices.
         LogDamage = WriteAheadLog.CutAtDamage(path);
         WriteAheadLog.CreateIfMissing(path);
         var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
@@ -45,6 +45,15 @@ public sealed partial class DataEngine : IDataEngine
         var expiry = new ExpiryFilter();
         expiry.AddTo(familyOptions);
         _db = EngineOptions.Open(databaseOptions.WithoutPreallocation(), path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
+        try
+        {
+            _watermark = new Watermark(_db, path);
+        }
+        catch
+        {
+            _db.Dispose();
+            throw;
+        }
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(
             $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
                 + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
@@ -110,7 +119,11 @@ public sealed partial class DataEngine : IDataEngine
                 return;
             var covered = Volatile.Read(ref _writes);
             _failPoints.Hit(FailPoints.DataSync);
+            using var stamp = new WriteBatch();
+            _watermark.Stamp(stamp);
+            _db.Write(stamp);
             _db.SyncWal();
+            _watermark.Raise();
             _syncedWrites = covered;
             Interlocked.Increment(ref _syncs);
         }
@@ -201,6 +214,7 @@ public sealed partial class DataEngine : IDataEngine
             return;
         _isClosed = true;
         _watch.Dispose();
+        _watermark.Dispose();
         // Sync the log, so that even a power failure right after closing loses no writes.
         try
         {

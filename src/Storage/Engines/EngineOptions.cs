@@ -25,6 +25,7 @@ internal static class EngineOptions
     public static IngestExternalFileOptions IngestByLink { get; } = NewIngestByLink();
 
     public static DbOptions Database(EngineSettings settings) => new DbOptions()
+        .TrackClosedWals()
         .SetCreateIfMissing()
         .SetCreateMissingColumnFamilies()
         .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
@@ -71,6 +72,16 @@ internal static class EngineOptions
     }
 
     /// <summary>
+    /// Makes the MANIFEST record the size of each log that is complete and synced, so that RocksDB refuses to open without it.
+    /// <see cref="Watermark"/> covers only the end of the logs.
+    /// </summary>
+    private static DbOptions TrackClosedWals(this DbOptions options)
+    {
+        Native.Instance.rocksdb_options_set_track_and_verify_wals_in_manifest(options.Handle, 1);
+        return options;
+    }
+
+    /// <summary>
     /// Makes write buffers remember the last insertion for each prefix of this length, and search for the next one's place from there.
     /// </summary>
     public static unsafe ColumnFamilyOptions SetInsertHintPrefix(this ColumnFamilyOptions options, int bytes)
@@ -90,6 +101,7 @@ internal static class EngineOptions
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
         WriteAheadLog.CheckManifest(path);
+        Watermark.Check(options, path, familyOptions);
         var descriptors = new RocksDbSharp.ColumnFamilies(familyOptions);
         foreach (var name in families)
             descriptors.Add(name, familyOptions);

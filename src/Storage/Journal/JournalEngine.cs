@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Engines;
@@ -14,9 +15,16 @@ namespace TiKvActors.Storage.Journal;
 [SuppressMessage("Design", "CA1001", Justification = "The store that opened it closes it, with a time limit: Close.")]
 public sealed partial class JournalEngine
 {
+    /// <summary>
+    /// The fail point after a batch is durable, before its callers or other nodes can learn of it. A test that simulates a crash in a
+    /// running process holds the writer here. The simulation has no such moment, so it is not among the <see cref="FailPoints"/>.
+    /// </summary>
+    private const string WrittenFailPoint = "journal-written";
+
     private readonly UseGate _gate;
     private readonly DbOptions _options;
     private readonly RocksDb _db;
+    private readonly Watermark _watermark;
     private readonly GroupCommit _commits;
     private readonly string _path;
     private readonly FailPoints _failPoints;
@@ -48,9 +56,12 @@ public sealed partial class JournalEngine
         try
         {
             LoadNumbers();
+            _watermark = new Watermark(_db, path);
+            History = BeginIncarnation();
         }
         catch
         {
+            _watermark?.Dispose();
             _db.Dispose();
             throw;
         }
@@ -59,11 +70,15 @@ public sealed partial class JournalEngine
         _commits = new GroupCommit($"journal {Path.GetFileName(Path.GetDirectoryName(path))}", batch =>
         {
             _failPoints.Hit(FailPoints.JournalCommit);
-            _db.Write(batch, EngineOptions.SyncedWrite);
+            WriteDurably(batch);
+            _failPoints.Hit(WrittenFailPoint);
+            History.Advance(_watermark.Number);
         }, failure => _failed.TrySetResult(failure), options.Settings.JournalWriteTimeout, options.Time);
     }
 
     internal RocksDb Db => _db;
+
+    internal JournalHistory History { get; }
 
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close and reopen its
@@ -123,7 +138,7 @@ public sealed partial class JournalEngine
     internal void WriteIdentity(StoreIdentity identity)
     {
         using var batch = new WriteBatch();
-        batch.Put(Keys.StoreIdentity, Google.Protobuf.MessageExtensions.ToByteArray(identity));
+        batch.Put(Keys.StoreIdentity, identity.ToByteArray());
         Use(() => _db.Write(batch, EngineOptions.SyncedWrite));
     }
 
@@ -138,6 +153,7 @@ public sealed partial class JournalEngine
         if (!_gate.Close(timeout))
             return;
         _commits.Dispose();
+        _watermark.Dispose();
         _db.Dispose();
     }
 
@@ -159,6 +175,27 @@ public sealed partial class JournalEngine
         call();
         return true;
     });
+
+    private void WriteDurably(WriteBatch batch)
+    {
+        _watermark.Stamp(batch);
+        _db.Write(batch, EngineOptions.SyncedWrite);
+        _watermark.Raise();
+    }
+
+    private JournalHistory BeginIncarnation()
+    {
+        var first = new JournalPosition { Incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue), Number = _watermark.Number + 1 };
+        using var batch = new WriteBatch();
+        batch.Put(Keys.Incarnation(first.Number), first.ToByteArray());
+        WriteDurably(batch);
+
+        var firstWrites = new List<JournalPosition>();
+        using var iterator = _db.NewRangeIterator(Keys.IncarnationsStart, Keys.IncarnationsEnd);
+        for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
+            firstWrites.Add(iterator.Value(new RecordReader<JournalPosition>(_path, iterator.Key(), JournalPosition.Parser)));
+        return new JournalHistory(firstWrites);
+    }
 
     private void LoadNumbers()
     {

@@ -20,10 +20,11 @@ public static class DiskErrors
     /// </summary>
     public static bool IsLocal(Exception e) => e is RocksDbException;
 
-    /// <summary>Returns true if a file is damaged or missing. Retrying does not help then.</summary>
+    /// <summary>Returns true if a file is damaged, missing or stale. Retrying does not help then.</summary>
     /// <param name="e">The exception; its inner exceptions are checked, too.</param>
     public static bool IsDamage(Exception? e) =>
-        e is not null && (e is CorruptionException || (e is RocksDbException && IsDamage(e.Message)) || IsDamage(e.InnerException));
+        e is CorruptionException or StaleDirectoryException || (e is RocksDbException && IsDamage(e.Message))
+        || (e is not null && IsDamage(e.InnerException));
 
     /// <summary>Opens a part of a store, and turns disk errors into exceptions that say what they mean for the store.</summary>
     /// <param name="place">The directory, in case the error's message names no file.</param>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
@@ -16,6 +17,9 @@ namespace TiKvActors.Storage.Stores;
 /// identity   StoreIdentity: format version, and, once known, cluster id, store id, API mode. Written before anything else
 /// data/      the data engine
 /// raft/      the journal
+/// *.mark     for each engine, the number of its last sync (Watermark)
+/// witness    how far the journals of other nodes have come (WitnessFile)
+/// stale      only in a directory that must not be used again: the reason, as text
 /// staging/   rows of snapshots that are being received
 /// </code>
 /// </summary>
@@ -39,6 +43,10 @@ internal sealed class StoreDirectory : IDisposable
     public string Raft => Path.Combine(Root, "raft");
 
     public string Staging => Path.Combine(Root, "staging");
+
+    public string Witness => Path.Combine(Root, "witness");
+
+    private string StaleFile => Path.Combine(Root, "stale");
 
     private string IdentityFile => Path.Combine(Root, IdentityName);
 
@@ -128,6 +136,16 @@ internal sealed class StoreDirectory : IDisposable
 
     /// <summary>Replaces the file as a whole; durable on return.</summary>
     public void WriteIdentity(StoreIdentity identity) => DurableFile.Write(IdentityFile, identity.ToByteArray());
+
+    /// <summary>Makes <see cref="ThrowIfStale"/> fail from now on; durable on return.</summary>
+    public void MarkStale(string why) => DurableFile.Write(StaleFile, Encoding.UTF8.GetBytes(why + "\n"));
+
+    /// <exception cref="StaleDirectoryException"/>
+    public void ThrowIfStale()
+    {
+        if (File.Exists(StaleFile))
+            throw new StaleDirectoryException(File.ReadAllText(StaleFile).TrimEnd());
+    }
 
     public void Dispose() => _lock.Dispose();
 

@@ -23,6 +23,7 @@ public sealed class StoreEngines : IDisposable
 
     private readonly StoreDirectory _directory;
     private readonly Lock _identityGate = new();
+    private readonly WitnessFile _witness;
     private StoreIdentity _identity;
     private bool _disposed;
 
@@ -37,9 +38,11 @@ public sealed class StoreEngines : IDisposable
         try
         {
             Journal = DiskErrors.TranslateErrors(directory.Raft, () => new JournalEngine(directory.Raft, cache, options));
+            _witness = new WitnessFile(directory.Witness, Journal.History);
         }
         catch
         {
+            Journal?.Close(Settings.CloseTimeout);
             Data.Close(Settings.CloseTimeout);
             throw;
         }
@@ -68,6 +71,9 @@ public sealed class StoreEngines : IDisposable
     public DataEngine Data { get; }
 
     public JournalEngine Journal { get; }
+
+    /// <summary>What this node has seen of other nodes' journals. It survives a restart as of the last <see cref="SaveWitness"/>.</summary>
+    public JournalWitness Witness => _witness.Witness;
 
     /// <summary>The size of both engines' table files, in bytes. Write-ahead logs are not included.</summary>
     public long FileBytes => Data.Files.TableBytes + Journal.Files.TableBytes;
@@ -102,6 +108,7 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="NewerFormatException"/>
     /// <exception cref="IdentityMismatchException"/>
     /// <exception cref="CorruptionException"/>
+    /// <exception cref="StaleDirectoryException"/>
     /// <exception cref="StorageException">The disk failed, or is full.</exception>
     public static StoreEngines Open(string path, StoreEnginesOptions? options = null) =>
         DiskErrors.TranslateErrors(path, () => OpenLocked(StoreDirectory.Lock(path), options ?? new StoreEnginesOptions()));
@@ -111,6 +118,7 @@ public sealed class StoreEngines : IDisposable
         StoreEngines? engines = null;
         try
         {
+            directory.ThrowIfStale();
             var identity = ReadOrCreateIdentity(directory);
             Check(directory.Root, identity.Ident, options.Expected);
             engines = new StoreEngines(directory, identity, options);
@@ -185,6 +193,14 @@ public sealed class StoreEngines : IDisposable
 
     /// <summary>Stores the membership in the meta group; durable on return.</summary>
     public void SetMetaMembership(MetaMembership membership) => _directory.WriteMeta(membership);
+
+    /// <summary>Stores what <see cref="Witness"/> has seen; durable on return.</summary>
+    /// <exception cref="IOException"/>
+    public void SaveWitness() => _witness.Save();
+
+    /// <summary>Makes every later <see cref="Open"/> fail with this exception's message; durable on return.</summary>
+    /// <exception cref="IOException"/>
+    public void MarkStale(StaleDirectoryException reason) => _directory.MarkStale(reason.Message);
 
     /// <summary>Waits for running reads and writes, then closes the engines. If it throws, it may be called again.</summary>
     /// <exception cref="StorageException">A read or a write has not ended in time. The directory stays locked.</exception>

@@ -1,4 +1,5 @@
 using Akka.Event;
+using Google.Protobuf;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Meta;
 using TiKvActors.Protocol;
@@ -23,6 +24,18 @@ public sealed class MemberCacheTests
 
         void Learn(ulong revision, params string[] addresses) =>
             Assert.True(cache.Update(new MetaMemberBook { Revision = revision, Table = MemberTable.Of(Members(addresses)) }));
+    }
+
+    [Fact]
+    public void Stored_table_that_knows_none_of_the_configured_members_is_ignored()
+    {
+        var directory = Directory.CreateTempSubdirectory("member-cache-");
+        var book = new MetaMemberBook { Revision = 4, Table = MemberTable.Of(Members("a", "b")) };
+        File.WriteAllBytes(Path.Combine(directory.FullName, "members"), book.ToByteArray());
+        List<MetaMember> founder = [new() { Id = 101, Address = "x" }];
+        Assert.Equal(Members("a", "b"), new MemberCache(Members("old"), directory.FullName, NoLogger.Instance).Current.Members);
+        Assert.Equal(founder, new MemberCache(founder, directory.FullName, NoLogger.Instance).Current.Members);
+        directory.Delete(recursive: true);
     }
 
     private static List<MetaMember> Members(params string[] addresses) =>

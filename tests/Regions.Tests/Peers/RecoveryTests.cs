@@ -40,6 +40,24 @@ public sealed class RecoveryTests
     }
 
     [Fact]
+    public void Lost_replicas_that_return_with_a_leader_of_their_own_are_destroyed()
+    {
+        var cluster = new PeerCluster(3);
+        var oldLeader = cluster.Elect();
+        var survivor = cluster.Replicas.First(r => !r.Peer.IsLeader);
+        ulong[] lost = [.. cluster.Stores.Keys.Where(s => s != survivor.StoreId)];
+        cluster.CutOff(survivor.StoreId);
+        survivor.Peer.IgnoreStores(survivor.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+        cluster.Tick(100);
+        Assert.True(survivor.Peer.IsLeader && oldLeader.Peer.IsLeader);
+
+        cluster.Reconnect(survivor.StoreId);
+        cluster.Submit(oldLeader, TestWrite.Put(oldLeader, "a", "1"));
+        cluster.Tick(100);
+        Assert.Same(survivor, Assert.Single(cluster.Replicas));
+    }
+
+    [Fact]
     public void Restarted_replica_waits_until_it_is_told_again()
     {
         Ignore(_left, _lost);

@@ -1,0 +1,70 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Storage.Journal;
+
+/// <summary>
+/// Lets nodes notice a loss that a directory doesn't show by itself, such as its replacement by an older copy. Each node remembers how far
+/// the journals of the other nodes have come, and tells them with every batch of Raft messages. A node whose journal lacks that write has
+/// forgotten votes or entries. It learns this before it handles the batch, so it never forms a majority with a node that knows better.
+/// Does no I/O. Thread-safe.
+/// </summary>
+public sealed class JournalWitness
+{
+    private static readonly JournalPosition _none = new();
+
+    private readonly Lock _gate = new();
+    private readonly JournalHistory _history;
+
+    /// <summary>The last position of each other node's journal.</summary>
+    private readonly Dictionary<string, JournalPosition> _seen;
+
+    /// <summary>The position that each other node has last seen of this journal, and that the journal contains.</summary>
+    private readonly Dictionary<string, JournalPosition> _confirmed = [];
+
+    internal JournalWitness(JournalHistory history, WitnessedPositions saved) => (_history, _seen) = (history, new(saved.Positions));
+
+    /// <summary>Returns the report for a batch to another node. Call it after the batch's messages were made.</summary>
+    /// <param name="node">A name of the other node that never changes, such as "store 5".</param>
+    public JournalReport ReportFor(string node)
+    {
+        lock (_gate)
+        {
+            return new JournalReport
+            {
+                Position = _history.Position,
+                Seen = _seen.GetValueOrDefault(node),
+                Confirmed = _confirmed.GetValueOrDefault(node),
+            };
+        }
+    }
+
+    /// <summary>Takes the report in a batch from another node. Call it before the batch's messages are handled.</summary>
+    /// <returns>False if this journal has lost a write that the other node has seen. This node must then stop for good.</returns>
+    public bool Accept(string node, JournalReport report)
+    {
+        if (report.Seen is not null && !_history.Contains(report.Seen))
+            return false;
+        lock (_gate)
+        {
+            _confirmed[node] = report.Seen ?? _none;
+            if (report.Position is { } position && Replaces(position, _seen.GetValueOrDefault(node, _none), report.Confirmed))
+                _seen[node] = position;
+        }
+
+        return true;
+    }
+
+    /// <summary>Returns what has to be saved for the node's next start.</summary>
+    internal WitnessedPositions ToSaved()
+    {
+        lock (_gate)
+            return new WitnessedPositions { Positions = { _seen } };
+    }
+
+    /// <summary>
+    /// A new incarnation has to confirm the position of the old one first, or the evidence of its loss would be overwritten. A process on a
+    /// copy of the other node's directory can't do that, because reports go to the original.
+    /// </summary>
+    private static bool Replaces(JournalPosition position, JournalPosition seen, JournalPosition? confirmed) =>
+        position.Incarnation == seen.Incarnation ? position.Number > seen.Number : seen.Equals(confirmed);
+}

@@ -1,0 +1,48 @@
+using System.IO.Hashing;
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Storage.Engines;
+using TiKvActors.Storage.Journal;
+
+namespace TiKvActors.Storage.Stores;
+
+/// <summary>
+/// Keeps what a <see cref="JournalWitness"/> has seen across restarts. The file has a checksum, because one wrong bit would make this node
+/// accuse a healthy one. Thread-safe.
+/// </summary>
+internal sealed class WitnessFile
+{
+    private const int ChecksumBytes = sizeof(ulong);
+
+    private readonly Lock _gate = new();
+    private readonly string _file;
+    private WitnessedPositions _saved = new();
+
+    /// <summary>Reads the file. If it is missing or damaged, the witness has seen nothing.</summary>
+    /// <exception cref="IOException"/>
+    public WitnessFile(string file, JournalHistory history)
+    {
+        _file = file;
+        var bytes = File.Exists(file) ? File.ReadAllBytes(file) : [];
+        if (bytes.Length >= ChecksumBytes && bytes.AsSpan().StartsWith(XxHash3.Hash(bytes.AsSpan(ChecksumBytes))))
+            _saved = WitnessedPositions.Parser.ParseFrom(bytes.AsSpan(ChecksumBytes));
+        Witness = new JournalWitness(history, _saved);
+    }
+
+    public JournalWitness Witness { get; }
+
+    /// <summary>Replaces the file durably, unless the witness has seen nothing new.</summary>
+    /// <exception cref="IOException"/>
+    public void Save()
+    {
+        lock (_gate)
+        {
+            var seen = Witness.ToSaved();
+            if (seen.Equals(_saved))
+                return;
+            var bytes = seen.ToByteArray();
+            DurableFile.Write(_file, [.. XxHash3.Hash(bytes), .. bytes]);
+            _saved = seen;
+        }
+    }
+}
