@@ -103,6 +103,14 @@ internal static class LogMessages
     public static void SpaceNotReturned(this ILoggingAdapter log, string directory, string reason) =>
         log.Warning("TKA159 Cannot return the disk space of deleted data in {Directory}: {Reason}", directory, reason);
 
+    public static void TableDamaged(this ILoggingAdapter log, string directory, string damage) => log.Error(
+        "TKA150 A table file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "
+            + "(\"Replace a damaged store\" in docs/operating/operations.md): {Damage}",
+        directory, damage);
+
+    public static void ReplicaDamaged(this ILoggingAdapter log, ulong regionId, ulong peerId, string damage) => log.Error(
+        "TKA250 Region {RegionId}: peer {PeerId} has met a damaged file and must be replaced: {Damage}", regionId, peerId, damage);
+
     public static void PeerFailed(this ILoggingAdapter log, ulong regionId, ulong peerId, string problem, Exception cause) => log.Error(
         cause, "TKA203 Region {RegionId}: peer {PeerId} stops because {Problem}: {Reason}", regionId, peerId, problem, cause.Message);
 
@@ -171,6 +179,12 @@ internal static class LogMessages
 
     public static void PdSnapshotNotSaved(this ILoggingAdapter log, Exception cause) => log.Error(
         cause, "TKA418 PD could not save a snapshot of its state, so its journal keeps old events for now: {Reason}", cause.Message);
+
+    public static void ReplicasNotEqual(this ILoggingAdapter log, ulong regionId, string finding, string remedy) =>
+        log.Error("TKA450 Region {RegionId} has failed a verification, because {Finding}. {Remedy}", regionId, finding, remedy);
+
+    public static void ReplicasEqualAgain(this ILoggingAdapter log, ulong regionId) =>
+        log.Warning("TKA451 Region {RegionId} has passed a verification: its replicas are equal again", regionId);
 
     public static void MetaMemberWaits(this ILoggingAdapter log, ulong memberId, string reason) =>
         log.Warning("TKA421 Member {MemberId} is waiting to be added to the meta group: {Reason}", memberId, reason);

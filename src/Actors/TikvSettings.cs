@@ -239,6 +239,7 @@ public sealed partial record TikvSettings
             LocationLabels = [.. pd.GetStringList("location-labels")],
             IsolationLevel = pd.GetString("isolation-level"),
             LowSpaceRatio = pd.GetDouble("low-space-ratio"),
+            VerifyInterval = NotNegative(pd, "verify-interval"),
             RemoveExtraReplica = pd.ReadBoolean("remove-extra-replica"),
         };
         try

@@ -12,6 +12,7 @@ using TiKvActors.Placement.Scheduling;
 using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Stores;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -51,12 +52,15 @@ internal sealed class PdState
     private readonly SafePointTable _safePoints = new();
     private readonly PlacementRules _placement = new();
     private readonly OperatorTable _operators = new();
+    private readonly ReplicaHealth _health = new();
     private readonly SchedulerTable _schedulers;
     private readonly ReplicaCount _replicas;
     private readonly RuntimeSettings _settings;
     private readonly OperatorController _controller;
     private readonly Patrol _patrol;
     private readonly Coordinator _coordinator;
+    private readonly RegionVerifier _verifier;
+    private readonly VerificationPatrol _verifications;
     private readonly ReplicationMonitor _replication;
     private readonly StoreRemoval _removal;
     private readonly StoreRegistry _registry;
@@ -92,7 +96,7 @@ internal sealed class PdState
         On<ChangePlacementRuleRequest, ChangePlacementRuleResponse>(Needs.Bootstrap, rules.Change);
 
         var borders = new RegionBorders(_cluster, _keyspaces, _placement, config.SplitsKeyspaces);
-        var views = new ClusterViews(_stores, Regions, _operators, _settings, _placement, borders);
+        var views = new ClusterViews(_stores, Regions, _operators, _settings, _placement, borders, _health);
         var merges = new MergeChecker(config.SplitBytes, config.SplitRows);
         _schedulers = new SchedulerTable(config.Schedulers);
         _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, borders, merges);
@@ -109,19 +113,27 @@ internal sealed class PdState
         On<ListSchedulersRequest, ListSchedulersResponse>(Needs.Bootstrap, schedulers.List);
         On<ChangeSchedulerRequest, ChangeSchedulerResponse>(Needs.Bootstrap, schedulers.Change);
 
+        _verifier = new RegionVerifier(_cluster, _stores, Regions, _health, _controller);
+        _verifications = new VerificationPatrol(views, _verifier);
+        var replacement = new ReplicaReplacement(_stores, Regions, _health, _controller);
+        On<VerifyRegionRequest, VerifyRegionResponse>(Needs.Bootstrap, _verifier.Verify);
+        On<ReportHashRequest, ReportHashResponse>(Needs.Bootstrap, _verifier.Report);
+        On<ReplaceReplicasRequest, ReplaceReplicasResponse>(Needs.Bootstrap, replacement.Replace);
+
         _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
-        _registry = new StoreRegistry(_cluster, _ids, _stores, _removal);
+        _registry = new StoreRegistry(_cluster, _ids, _stores, _removal, replacement);
         On<PutStoreRequest, PutStoreResponse>(Needs.ClusterId, _registry.Put);
         On<StoreHeartbeatRequest, StoreHeartbeatResponse>(Needs.ClusterId, _registry.Heartbeat);
         On<GetStoreRequest, GetStoreResponse>(Needs.ClusterId, _registry.Get);
         On<GetAllStoresRequest, GetAllStoresResponse>(Needs.ClusterId, _registry.GetAll);
         On<RemoveStoreRequest, RemoveStoreResponse>(Needs.ClusterId, _removal.Remove);
         On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
-        On<GetStoreStatusRequest, GetStoreStatusResponse>(Needs.ClusterId, new StoreInspector(views, _removal, _replication).GetStatus);
+        On<GetStoreStatusRequest, GetStoreStatusResponse>(
+            Needs.ClusterId, new StoreInspector(views, _removal, _replication, replacement).GetStatus);
 
         _tracker = new RegionTracker(Regions, _ids, _controller, merges);
         var queries = new RegionQueries(Regions);
-        var inspector = new RegionInspector(_stores, Regions, _operators, rules);
+        var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
         var explainer = new RegionExplainer(views, inspector, rules, _controller, merges, _schedulers);
         On<RegionHeartbeatRequest, RegionHeartbeatResponse>(Needs.ClusterId, _tracker.Heartbeat);
         On<RegionHeartbeatsRequest, RegionHeartbeatsResponse>(Needs.ClusterId, _tracker.ShortHeartbeats);
@@ -292,7 +304,7 @@ internal sealed class PdState
 
     // ---- Scheduling
 
-    /// <summary>Checks some regions, and runs the schedulers that are due.</summary>
+    /// <summary>Checks some regions, and runs the schedulers and verifications that are due.</summary>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
     /// <returns>The events to persist before the steps from <see cref="TakePushes"/> are sent.</returns>
     public IReadOnlyList<IMessage> Schedule(TimeSpan now, long wall, Random random)
@@ -300,11 +312,19 @@ internal sealed class PdState
         if (!IsServing || !_cluster.IsBootstrapped)
             return [];
         _removal.Watch(now);
-        return _coordinator.Run(now, wall, _recovery.IsUnderWay(now), random);
+        var events = new List<IMessage>(_coordinator.Run(now, wall, _recovery.IsUnderWay(now), random));
+        _verifications.Run(events, now, wall);
+        return events;
     }
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>
-    public IReadOnlyList<PdPush> TakePushes() => _controller.TakePushes();
+    public IReadOnlyList<PdPush> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
+
+    /// <inheritdoc cref="ReplicaHealth.DifferentRegions"/>
+    public int InconsistentRegions => _health.DifferentRegions;
+
+    /// <inheritdoc cref="RegionVerifier.Completed"/>
+    public long CompletedVerifications => _verifier.Completed;
 
     /// <inheritdoc cref="OperatorTable.TakeEnded"/>
     public IReadOnlyList<RegionOperator> TakeEndedOperators() => _operators.TakeEnded();
@@ -354,6 +374,10 @@ internal sealed class PdState
                 break;
             case RegionTableChanged changed:
                 _tracker.Apply(changed);
+                _health.Apply(changed);
+                break;
+            case VerdictChanged changed:
+                _health.Apply(changed);
                 break;
             case SafePointsChanged changed:
                 _safePoints.Apply(changed);
@@ -408,6 +432,7 @@ internal sealed class PdState
         Settings = { _settings.Changes },
         Schedulers = { _schedulers.Changes },
         PlacementRules = { _placement.All },
+        Verdicts = { _health.Findings },
     };
 
     public void Restore(PlacementSnapshot snapshot)
@@ -431,6 +456,8 @@ internal sealed class PdState
             _schedulers.Apply(scheduler);
         foreach (var rule in snapshot.PlacementRules)
             _placement.Apply(new PlacementRuleChanged { Rule = rule });
+        foreach (var verdict in snapshot.Verdicts)
+            _health.Apply(verdict);
         _settings.Refresh();
         _patrol.Restart();
     }

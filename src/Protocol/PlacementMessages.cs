@@ -60,6 +60,18 @@ public sealed partial class ExplainRegionRequest : IPdRequest;
 
 public sealed partial class ExplainRegionResponse : IPdResponse;
 
+public sealed partial class VerifyRegionRequest : IPdRequest;
+
+public sealed partial class VerifyRegionResponse : IPdResponse;
+
+public sealed partial class ReplaceReplicasRequest : IPdRequest;
+
+public sealed partial class ReplaceReplicasResponse : IPdResponse;
+
+public sealed partial class ReportHashRequest : IPdRequest;
+
+public sealed partial class ReportHashResponse : IPdResponse;
+
 public sealed partial class ListOperatorsRequest : IPdRequest;
 
 public sealed partial class ListOperatorsResponse : IPdResponse;

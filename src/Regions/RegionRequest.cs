@@ -86,7 +86,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
     /// <summary>
-    /// Completes the request because its data cannot be read. The client should report this instead of trying again. Thread-safe.
+    /// Completes the request because no replica could answer it. The client should report this instead of trying again. Thread-safe.
     /// </summary>
     public abstract void FailRead(string why);
 }
@@ -233,7 +233,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public virtual bool AddsData => true;
 
     /// <summary>
-    /// Completes the request because its keys cannot be read. The client should report this instead of trying again. Thread-safe.
+    /// Completes the request because no replica could decide it. The client should report this instead of trying again. Thread-safe.
     /// </summary>
     public abstract void FailRead(string why);
 
@@ -372,6 +372,20 @@ internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline
     public override Error? CheckKeys(Region region) => null;
 
     public override Error? CheckFlashback(Region region) => null;
+}
+
+/// <summary>
+/// Proposes an entry at which all replicas hash their rows. It is not answered: the replicas report to PD, or PD asks again.
+/// </summary>
+internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegionEvents events) : RegionRequest(context, TimeSpan.MaxValue)
+{
+    public Protocol.RaftCmdpb.ComputeHashRequest Command => new() { VerificationId = wanted.VerificationId, ExpiredAt = wanted.ExpiredAt };
+
+    public override Error? CheckKeys(Region region) => null;
+
+    public override Error? CheckFlashback(Region region) => null;
+
+    public override void Fail(Error error) => events.PdStepFailed(Context.RegionId, "hash the replicas", error.Message);
 }
 
 /// <param name="IsNew">The key had no lock before.</param>

@@ -14,6 +14,8 @@ public sealed class StoreCounters
     private long _readRows;
     private readonly ConcurrentDictionary<ulong, byte> _led = new();
     private int _hibernated;
+    private int _damagedReplicas;
+    private long _failedReads;
 
     /// <summary>The number of keys whose write was acknowledged.</summary>
     public long AcknowledgedWrites => Volatile.Read(ref _acknowledgedWrites);
@@ -47,6 +49,18 @@ public sealed class StoreCounters
     }
 
     internal RegionChanges Changes { get; } = new();
+
+    /// <summary>The number of replicas here that have met a damaged file, and are not replaced yet.</summary>
+    public int DamagedReplicas
+    {
+        get => Volatile.Read(ref _damagedReplicas);
+        internal set => Volatile.Write(ref _damagedReplicas, value);
+    }
+
+    /// <summary>How often the disk has failed reads for clients or for snapshots.</summary>
+    public long FailedReads => Volatile.Read(ref _failedReads);
+
+    internal void AddFailedRead() => Interlocked.Increment(ref _failedReads);
 
     internal bool IsLed(ulong regionId) => _led.ContainsKey(regionId);
 

@@ -37,7 +37,8 @@ public sealed class StaleDirectoryException(string message) : StorageException(m
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
 public sealed class CorruptionException : StorageException
 {
-    internal const string Remedy =
+    /// <summary>The advice for a store that cannot go on because of damage.</summary>
+    public const string Remedy =
         "This store must not be started again. Replace it by a new store, which copies the data from the other stores.";
 
     internal const string RemedyForMissingFiles = $"If you still have the files, put them back. If not: {Remedy}";

@@ -162,26 +162,11 @@ public sealed class DamageTests
         Assert.Equal(0, await playground.TerminateAsync());
     }
 
-    /// <summary>Checks that all rows can be read. The read that finds the damage may fail, so failed reads are repeated.</summary>
+    /// <summary>Checks that all rows can be read. The client sees no error, not even from the read that finds the damage.</summary>
     private static async Task RowsAreThereAsync(RawApi client)
     {
         for (var i = 0; i < Rows; i++)
-        {
-            byte[]? found = null;
-            await Eventually.TrueAsync(async () =>
-            {
-                try
-                {
-                    found = await client.GetAsync(Key(i));
-                    return true;
-                }
-                catch (TikvException e) when (e.Message.Contains("could not be read", StringComparison.Ordinal))
-                {
-                    return false;
-                }
-            }, $"row {i}");
-            Assert.Equal(Value(i), found);
-        }
+            Assert.Equal(Value(i), await client.GetAsync(Key(i)));
     }
 
     /// <summary>Returns a value that cannot be compressed.</summary>

@@ -50,6 +50,24 @@ public class CommandLineTests(SharedPlayground cluster)
     }
 
     [Fact]
+    public async Task Replicas_of_a_healthy_region_are_verified_as_equal()
+    {
+        await RunAsync("raw", "put", "verify:a", "1", "--ttl", "1");
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
+        var id = $"{(await tikv.Admin.GetRegionOfKeyAsync("verify:a"u8.ToArray()))!.Region.Id}";
+        var (exitCode, output, _) = await RunAsync("ctl", "region", "verify", id);
+        Assert.True(exitCode == 0, output);
+        Assert.StartsWith($"region {id}: equal\n", output, StringComparison.Ordinal);
+        Assert.EndsWith("1 region verified: 1 equal\n", output, StringComparison.Ordinal);
+
+        using var json = JsonDocument.Parse((await RunAsync("ctl", "region", "verify", id, "--json")).Output);
+        var hashes = json.RootElement.GetProperty("replicas").EnumerateArray().Select(r => r.GetProperty("hash").GetString()).ToList();
+        Assert.Equal([hashes[0], hashes[0], hashes[0]], hashes);
+        Assert.Equal((3, "", "tkv: no such region: 999999\n"), await RunAsync("ctl", "region", "verify", "999999"));
+        Assert.Contains("has no replica on store 99", (await RunAsync("ctl", "region", "replace-replica", id, "99")).Error);
+    }
+
+    [Fact]
     public async Task Transaction_script_is_executed_completely_or_not_at_all()
     {
         Assert.Equal((0, "", ""), await RunAsync("txn", "put", "txn:a", "1"));
@@ -909,6 +927,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("playground")]
     [InlineData("ctl")]
     [InlineData("ctl", "region", "split")]
+    [InlineData("ctl", "region", "verify")]
+    [InlineData("ctl", "region", "replace-replica")]
     [InlineData("ctl", "store")]
     [InlineData("ctl", "store", "remove")]
     [InlineData("ctl", "unsafe", "recover")]

@@ -18,6 +18,11 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(
             "tikv.store.disk_full", "1 if the store refuses writes because its disk is almost full, else 0",
             () => tikv.Disk.Full is null ? 0 : 1);
+        Gauge(
+            "tikv.store.damaged", "1 if a table file is damaged, so that the store must be replaced, else 0",
+            () => tikv.Engines?.Data.Damage is null ? 0 : 1);
+        Gauge("tikv.store.damaged_replicas", "Damaged replicas that are not replaced yet", () => tikv.Counters.DamagedReplicas);
+        Counter("tikv.store.failed_reads", "Reads for clients or snapshots that the disk has failed", () => tikv.Counters.FailedReads);
         Gauge("tikv.gateway.requests", "Requests in progress on this node", () => tikv.Node?.Requests.InFlight ?? 0);
         Gauge("tikv.gateway.response_bytes", "Memory of the responses that are being built or sent", () => tikv.ResponseMemory.Bytes);
         Counter(

@@ -15,9 +15,9 @@ namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
 /// <c>/user/tikv</c>: opens the engines, then starts the actors that use them. If an engine fails or hangs, it isn't known what is durable.
-/// Then everything is stopped, both engines are closed and reopened, and every peer recovers. If a file is damaged, the engines stay
-/// closed, and the other stores serve without this one. On a node that keeps no data, only the actors that forward requests to the
-/// cluster run.
+/// Then everything is stopped, both engines are closed and reopened, and every peer recovers. If they can't be used because of damage,
+/// they stay closed, and the other stores serve without this one. On a node that keeps no data, only the actors that forward requests
+/// to the cluster run.
 /// <code>
 ///   Opening ──► Serving ──(an engine failed, or a part stopped)──► Stopping ──► Closing ──► Opening
 ///      └────────────────────────(a file is damaged)───────────────────────────────┴──► Damaged
@@ -37,6 +37,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     }
 
     private sealed record EnginesFailed(StoreEngines Engines, Exception Cause);
+
+    private sealed record TableDamaged(string Damage);
 
     private sealed class OpenNow
     {
@@ -152,6 +154,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
                     _log.LogEndDamaged(end);
                 opened.Engines.Journal.Failed.PipeTo(Self, success: e => new EnginesFailed(opened.Engines, e));
                 opened.Engines.Data.Failed.PipeTo(Self, success: e => new EnginesFailed(opened.Engines, e));
+                opened.Engines.Data.Damaged.PipeTo(Self, success: found => new TableDamaged(found));
                 StartParts(opened);
                 break;
             case JobFailed failed:
@@ -176,7 +179,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         {
             _log.NodeDamaged(_settings.DataDirectory, failure!);
             Become(Damaged);
-            _extension.ReportDamage(failure!.Message);
+            // A failed write says what is damaged, but not what to do.
+            _extension.ReportDamage(failure is StorageException ? failure.Message : $"{failure!.Message}. {CorruptionException.Remedy}");
             return;
         }
 
@@ -258,6 +262,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
                 }));
                 break;
             case EnginesFailed or Done:
+                break;
+            case TableDamaged table:
+                _log.TableDamaged(_settings.DataDirectory, table.Damage);
                 break;
             default:
                 Unhandled(message);

@@ -9,6 +9,8 @@ using TiKvActors.Actors.Meta;
 using TiKvActors.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
@@ -115,6 +117,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _state = new PdState(settings.Config, random.IncarnationId(), () => _group.Members);
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _endedOperators = _meter.CreateCounter<long>("tikv.pd.operators", unit: null, "PD's changes of regions that have ended");
+        var node = new KeyValuePair<string, object?>("node", settings.Config.Address);
+        _meter.CreateObservableGauge(
+            "tikv.pd.inconsistent_regions", () => new Measurement<long>(_state.InconsistentRegions, node), unit: null,
+            "Regions whose replicas differ");
+        _meter.CreateObservableCounter(
+            "tikv.pd.verifications", () => new Measurement<long>(_state.CompletedVerifications, node), unit: null,
+            "Comparisons of a region in which all replicas took part");
         JournalPluginId = "akka.persistence.journal.replicated";
         SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
     }
@@ -357,6 +366,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             _log.StoreChanged(store.Id, store.Address, store.NodeState);
         else if (@event is ReplicasChanged { Replicas: var replicas })
             _log.ReplicasChanged(replicas);
+        else if (@event is VerdictChanged { Verification.Verdict: RegionVerification.Types.Verdict.Equal } equal)
+            _log.ReplicasEqualAgain(equal.RegionId);
+        else if (@event is VerdictChanged { RegionId: var id, Verification: var finding })
+            _log.ReplicasNotEqual(id, ReplicaHealth.Describe(finding), ReplicaReplacement.Remedy(id, finding));
     }
 
     // ---- Timestamps

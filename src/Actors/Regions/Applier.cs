@@ -41,21 +41,24 @@ internal sealed class Applier : UntypedActor, IWithTimers
     private readonly EntryApplier<IActorRef> _applier;
     private readonly StoreQueues _queues;
 
-    public Applier(IDataEngine engine, int batchBytes, TimeSpan gatherTime, StoreQueues queues)
+    public Applier(IDataEngine engine, int batchBytes, TimeSpan gatherTime, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher)
     {
         _queues = queues;
         var self = Self;
         _applier = new EntryApplier<IActorRef>(
             engine, batchBytes, (peer, message) => peer.Tell(message, self), () => self.Tell(Flush.Instance),
-            () => Timers!.StartSingleTimer("gathered", FlushGathered.Instance, gatherTime), new RegionLog(Context.GetLogger()));
+            () => Timers!.StartSingleTimer("gathered", FlushGathered.Instance, gatherTime), new RegionLog(Context.GetLogger()),
+            (peer, wanted) => hasher.Tell(new SlowWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
     /// <param name="gatherTime">How long entries are gathered if no client waits for them.</param>
     /// <param name="queues">Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.</param>
-    public static Props Props(IDataEngine engine, int batchBytes, TimeSpan gatherTime, StoreQueues queues) =>
-        Akka.Actor.Props.Create(() => new Applier(engine, batchBytes, gatherTime, queues));
+    /// <param name="hasher">The <see cref="SlowWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
+    public static Props Props(
+        IDataEngine engine, int batchBytes, TimeSpan gatherTime, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher) =>
+        Akka.Actor.Props.Create(() => new Applier(engine, batchBytes, gatherTime, queues, hashes, hasher));
 
     protected override void PostStop() => _applier.Dispose();
 

@@ -14,6 +14,7 @@ using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Stores;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Regions;
@@ -83,8 +84,11 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         }
     }
 
-    protected override void OnRecoveryFailure(Exception reason, object? message = null) =>
+    protected override void OnRecoveryFailure(Exception reason, object? message = null)
+    {
         _log.PeerFailed(_start.RegionId, _start.Self.Id, "its Raft log could not be recovered", reason);
+        _shell.ReportIfDamage(reason);
+    }
 
     protected override void PostStop()
     {
@@ -305,6 +309,19 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         var services = _services;
         services.Measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
         {
+            try
+            {
+                return Measure();
+            }
+            catch (Exception e) when (DiskErrors.IsLocalDamage(e))
+            {
+                // A restart would not help, and a region without other replicas should serve what it can.
+                return new PeerMessage.DamageFound(e);
+            }
+        }));
+
+        RegionMeasured Measure()
+        {
             var engine = services.Engines.Data;
             // Without the kind of keys, a split could separate the versions of a transactional key. The search is repeated later.
             if (!isSearch || !services.KnowsKeyKind)
@@ -312,7 +329,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
                     region.RegionEpoch.Version, engine.EstimateSize(region.StartKey.Span, region.EndKey.Span), IsExact: false, []);
             using var snapshot = engine.NewSnapshot();
             return SplitKeySearch.Run(snapshot, region, services.PeerConfig.Split, services.IsTransactional);
-        }));
+        }
     }
 
     void IPeerHost.Send(IReadOnlyList<RaftMessage> messages)
@@ -348,6 +365,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     void IPeerHost.PeerDestroyed(Region tombstone) =>
         _services.Store.Tell(new StoreMessage.PeerDestroyed(_start.RegionId, _start.Self.Id, tombstone));
+
+    void IPeerHost.ReportDamage(string damage) =>
+        _services.Store.Tell(new StoreMessage.ReplicaDamaged(_start.RegionId, _start.Self.Id, damage));
 
     void IPeerHost.RegionMerged(Region source, ulong preparedAt) =>
         _services.Store.Tell(new StoreMessage.RegionMerged(source, preparedAt));

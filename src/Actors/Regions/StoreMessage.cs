@@ -29,6 +29,9 @@ internal static class StoreMessage
 
     public sealed record PeerDestroyed(ulong RegionId, ulong PeerId, Region Region);
 
+    /// <summary>Sent by a peer that has met a damaged file.</summary>
+    public sealed record ReplicaDamaged(ulong RegionId, ulong PeerId, string Damage);
+
     /// <summary>Sent when another region was merged into the sender's, to end its peer on this store.</summary>
     /// <param name="PreparedAt">The index of PrepareMerge in the region's log.</param>
     public sealed record RegionMerged(Region Source, ulong PreparedAt);

@@ -30,9 +30,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
     private readonly HashSet<string> _refusedSenders = [];
     private readonly CachedLogShare _cachedLog;
+    private ReplicaHashes? _hashes;
 
     protected readonly TikvSettings _settings;
     protected readonly NodeState _node;
+    protected readonly DamagedReplicas _damaged = new();
     protected readonly ILoggingAdapter _log = Context.GetLogger();
     protected IActorRef _slowWorker = null!;
 
@@ -80,6 +82,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         _tickBarrier = Context.ActorOf(TickBarrier.Props().WithDispatcher(PeerDispatcher), "tick-barrier");
     }
 
+    protected override void PostStop() => _hashes?.Dispose();
+
     protected virtual string PeerDispatcher => "tikv.dispatchers.region";
 
     protected virtual PeerConfig PeerConfig => _settings.Peer;
@@ -95,6 +99,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     /// <summary>Called when the leader of a region here has nothing new to report to PD.</summary>
     protected virtual void OnRegionHeartbeat(RegionHeartbeat heartbeat)
+    {
+    }
+
+    /// <summary>Called when one more replica here is known to be damaged.</summary>
+    protected virtual void OnDamage()
     {
     }
 
@@ -115,7 +124,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         var (clock, engines, slow) = (_node.Clock, _node.Engines, "tikv.dispatchers.slow");
         var queues = new StoreQueues();
-        var applier = Applier.Props(engines.Data, _settings.Store.ApplyBatchBytes, _settings.Store.ApplyGatherTime, queues);
+        _hashes = new ReplicaHashes(engines.Data, mode, clock);
+        var applier = Applier.Props(
+            engines.Data, _settings.Store.ApplyBatchBytes, _settings.Store.ApplyGatherTime, queues, _hashes,
+            Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher"));
+        counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
         _services = new StoreServices
         {
@@ -219,6 +232,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             case StoreMessage.PeerDestroyed destroyed:
                 _peers.Destroyed(destroyed.RegionId, destroyed.PeerId, destroyed.Region);
                 _services.Router.ForgetFailure(destroyed.RegionId);
+                _damaged.Remove(destroyed.RegionId);
+                _services.Counters.DamagedReplicas = _damaged.Count;
                 OnHandedOver(destroyed.RegionId);
                 return true;
             case ReplicaSurveys.Start:
@@ -226,6 +241,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 return true;
             case ReplicaSurveyRequest survey:
                 ReplicaSurveys.AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping).PipeTo(Sender);
+                return true;
+            case StoreMessage.ReplicaDamaged damaged:
+                NoteDamage(damaged);
                 return true;
             case HandOver wanted:
                 BeginHandOver(wanted);
@@ -273,6 +291,15 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             peer.Tell(PeerMessage.Tick.Instance);
         _isTickUnderWay = true;
         _tickBarrier.Tell(TickBarrier.Passed.Instance);
+    }
+
+    private void NoteDamage(StoreMessage.ReplicaDamaged replica)
+    {
+        if (!_damaged.Add(replica.RegionId, replica.PeerId, replica.Damage))
+            return;
+        _log.ReplicaDamaged(replica.RegionId, replica.PeerId, replica.Damage);
+        _services.Counters.DamagedReplicas = _damaged.Count;
+        OnDamage();
     }
 
     private void CountHibernated() => _services.Counters.Hibernated = _hibernated.Count;

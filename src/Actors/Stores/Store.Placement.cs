@@ -161,6 +161,9 @@ internal sealed partial class Store
             KeysRead = (ulong)since.ReadRows,
             Interval = new TimeInterval { StartTimestamp = _loadReportedAt, EndTimestamp = now },
             SlowScore = (ulong)_services.SlowScore,
+            DamagedRegionsId = { _damaged.RegionIds },
+            DamagedPeersId = { _damaged.PeerIds },
+            Damage = engines.Data.Damage ?? _damaged.FirstDamage ?? "",
         };
         (_reportedLoad, _loadReportedAt) = (load, now);
         return stats;
@@ -176,6 +179,8 @@ internal sealed partial class Store
 
     /// <summary>Tells PD at once, so that it doesn't transfer leaders back to this store.</summary>
     protected override void OnHandOver() => SendStoreHeartbeat();
+
+    protected override void OnDamage() => SendStoreHeartbeat();
 
     private bool OnPlacement(object message)
     {
@@ -446,6 +451,8 @@ internal sealed partial class Store
     {
         foreach (var step in response.Steps)
             _services.Router.Find(step.RegionId)?.Tell(step);
+        foreach (var wanted in response.Verifications)
+            _services.Router.Find(wanted.RegionId)?.Tell(wanted);
         foreach (var regionId in response.Wanted)
             _services.Router.Find(regionId)?.Tell(PeerMessage.ReportToPd.Instance);
     }

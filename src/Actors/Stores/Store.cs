@@ -44,7 +44,11 @@ internal sealed partial class Store : PeerSupervisor
 
     protected override string NameOf(ulong id) => $"store {id}";
 
-    protected override void PostStop() => _node.Services = null;
+    protected override void PostStop()
+    {
+        _node.Services = null;
+        base.PostStop();
+    }
 
     protected override void OnReceive(object message) => Joining(message);
 
@@ -89,6 +93,7 @@ internal sealed partial class Store : PeerSupervisor
         _lockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.Collector.LockCheckInterval), "locks");
         StartTicks();
         BeginRegistration();
+        _node.Engines.Data.Damaged.PipeTo(Self, success: _ => Heartbeat.Instance);
         BeginRounds();
         BeginProbes();
     }

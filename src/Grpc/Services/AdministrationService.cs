@@ -39,6 +39,12 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ExplainRegionResponse> ExplainRegion(ExplainRegionRequest request, ServerCallContext context) =>
         actors.AskPdAsync<ExplainRegionResponse>(request, context);
 
+    public override Task<VerifyRegionResponse> VerifyRegion(VerifyRegionRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<VerifyRegionResponse>(request, context);
+
+    public override Task<ReplaceReplicasResponse> ReplaceReplicas(ReplaceReplicasRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ReplaceReplicasResponse>(request, context);
+
     public override Task<ListOperatorsResponse> ListOperators(ListOperatorsRequest request, ServerCallContext context) =>
         actors.AskPdAsync<ListOperatorsResponse>(request, context);
 

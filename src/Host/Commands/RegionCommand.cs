@@ -11,9 +11,11 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>
         new("region",
-            "Regions: list, show, check, why, split, merge, transfer-leader, scatter, replicate\n\nExample: ./tkv ctl region list")
+            "Regions: list, show, check, why, split, merge, transfer-leader, scatter, replicate, verify, replace-replica\n\n"
+                + "Example: ./tkv ctl region list")
         {
             List(), Show(), Check(), Why(), Split(), Merge(), TransferLeader(), Scatter(), ReplicateCommand.Create(common),
+            VerifyCommands.Verify(common), VerifyCommands.ReplaceReplica(common),
         };
 
     private Command List()
@@ -74,7 +76,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "check",
             "Count the regions that have a problem; exit status 1 if there are any\n\n"
-                + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n\n"
+                + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n"
+                + "Replicas that differ (inconsistent-peer) wait for your choice: see './tkv ctl region verify'.\n\n"
                 + "Example: ./tkv ctl region check");
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {

@@ -201,6 +201,8 @@ internal static class StoreCommand
         output.Line(string.Create(CultureInfo.InvariantCulture, $"limit     {policy.Limit} new replicas a minute"));
         if (store.Condition == StoreCondition.Removing && store.RemainingMillis > 0)
             output.Line($"removed   in about {Duration(TimeSpan.FromMilliseconds(store.RemainingMillis))}");
+        if (store.Damage.Length > 0)
+            output.Line($"damage    the store must be replaced: {store.Damage}");
         if (store.WaitsFor.Length > 0)
             output.Line($"waits     {CommandHints.Apply(store.WaitsFor)}");
     }
@@ -232,13 +234,15 @@ internal static class StoreCommand
         foreach (var label in store.Store.Labels)
             json.WriteString(label.Key, label.Value);
         json.WriteEndObject();
+        if (store.Damage.Length > 0)
+            json.WriteString("damage", store.Damage);
         if (store.WaitsFor.Length > 0)
             json.WriteString("waitsFor", CommandHints.Apply(store.WaitsFor));
         json.WriteEndObject();
     });
 
     private static string State(StoreStatus store) =>
-        Name(store.Condition) + (store.Store.PhysicallyDestroyed ? " (destroyed)" : "");
+        Name(store.Condition) + (store.Store.PhysicallyDestroyed ? " (destroyed)" : store.Damage.Length > 0 ? " (damaged)" : "");
 
     private static string Name(StoreCondition condition) => condition.ToString().ToLowerInvariant();
 

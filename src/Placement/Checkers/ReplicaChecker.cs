@@ -7,7 +7,8 @@ namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
 /// Finds out whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being removed, or not
-/// allowed by the region's placement rule, there is a voter or learner too many, or the replicas could be farther apart.
+/// allowed by the region's placement rule, a replica is unfit, there is a voter or learner too many, or the replicas could be
+/// farther apart.
 /// </summary>
 internal sealed class ReplicaChecker(ClusterView view)
 {
@@ -23,11 +24,15 @@ internal sealed class ReplicaChecker(ClusterView view)
     {
         var region = info.Region;
         var rules = view.RulesOf(region);
-        if (IsHealthy(region, rules) || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        var unfit = view.Health.UnfitOf(region);
+        if ((unfit.Count == 0 && IsHealthy(region, rules))
+            || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
             return null;
         var learners = view.WantedLearners(info);
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order().ToList();
         var goal = CheckVoters(info, rules, voters, learners);
+        if (goal is not null && unfit.Count > 0)
+            goal = new UnfitReplicas(view).Complete(info, goal, unfit);
         return goal is { Learners.Count: 0 } ? goal with { Learners = [.. learners.Except(goal.Stores)] } : goal;
     }
 
@@ -56,14 +61,15 @@ internal sealed class ReplicaChecker(ClusterView view)
     private RegionGoal? CheckVoters(RegionInfo info, RegionRules rules, List<ulong> voters, List<ulong> learners)
     {
         var region = info.Region;
-        var staying = voters.Where(id => !MustEvacuate(id) && view.Stores.Satisfies(id, rules.Voters)).ToList();
+        var staying = voters.Except(view.Health.UnfitOf(region).Select(p => p.StoreId))
+            .Where(id => !MustEvacuate(id) && view.Stores.Satisfies(id, rules.Voters)).ToList();
         var needed = view.WantedVoters(rules) is > 0 and var wanted ? wanted : voters.Count;
         if (staying.Count < needed)
             return AddVoters(info, rules.Voters, voters, staying, needed, learners);
         if (staying.Count < voters.Count)
             return Goal(region, KindOf(voters), "enough other stores have a voter", staying) with { IsUrgent = true };
         if (region.Peers.Any(p => p.Role == PeerRole.Learner && !learners.Contains(p.StoreId)
-            && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId))))
+            && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId) || view.Health.IsUnfit(p))))
         {
             return Goal(region, RemoveExtra, "the region does not need its learner", staying);
         }
@@ -105,7 +111,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         var chosen = new List<ulong>(staying);
         var learners = region.Peers
             .Where(p => p.Role == PeerRole.Learner && !wantedLearners.Contains(p.StoreId))
-            .Where(p => !MustEvacuate(p.StoreId) && view.Stores.Satisfies(p.StoreId, rule))
+            .Where(p => !MustEvacuate(p.StoreId) && !view.Health.IsUnfit(p) && view.Stores.Satisfies(p.StoreId, rule))
             .OrderBy(p => !view.IsUp(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId).ToList();
         chosen.AddRange(learners.Where(view.IsUp).Take(needed - chosen.Count));
         while (chosen.Count < needed && BestStore(info, chosen, rule) is { } best)

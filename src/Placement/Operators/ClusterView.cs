@@ -26,7 +26,8 @@ internal sealed class LeaderRules
 /// <param name="expected">The changes by the running operators; null to find them out when they are needed.</param>
 internal sealed class ClusterView(
     StoreTable stores, RegionTable regions, OperatorTable operators, StoreLimits limits, SchedulingConfig config, PlacementRules placement,
-    RegionBorders borders, LeaderRules rules, HashSet<string> wellPlaced, TimeSpan now, ExpectedChanges? expected = null)
+    RegionBorders borders, ReplicaHealth health, LeaderRules rules, HashSet<string> wellPlaced, TimeSpan now,
+    ExpectedChanges? expected = null)
 {
     /// <summary>A store with less than this part of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
@@ -45,6 +46,8 @@ internal sealed class ClusterView(
     public RegionTable Regions => regions;
 
     public OperatorTable Operators => operators;
+
+    public ReplicaHealth Health => health;
 
     public SchedulingConfig Config => config;
 
@@ -113,6 +116,7 @@ internal sealed class ClusterView(
     /// <summary>Returns why the store gets no new peers at all in order to balance the cluster; empty if it does.</summary>
     public string WhyTakesNoPeers(ulong storeId) =>
         !IsUp(storeId) ? "it is not up"
+        : stores.StatsOf(storeId) is { Damage.Length: > 0 } ? "it has a damaged file"
         : stores.PolicyOf(storeId).RegionWeight <= 0 ? "its region weight is 0"
         : IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio ? $"only {FreeRatio(storeId):P0} of its disk is available"
         : "";
@@ -148,6 +152,7 @@ internal sealed class ClusterView(
         !IsUp(storeId) ? "it is not up"
         : info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer ? "it has no voter of the region"
         : info.Pending.Any(p => p.Id == peer.Id) ? "its peer has not caught up"
+        : health.IsUnfit(peer) ? "its replica has to be replaced"
         : rules.Evicted.TryGetValue(storeId, out var why) ? why
         : stores.PolicyOf(storeId).LeaderWeight <= 0 ? "its leader weight is 0"
         : "";
@@ -164,6 +169,8 @@ internal sealed class ClusterView(
     public string WhyLeaderStays(RegionInfo info) =>
         info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now) ? "its leader has not reported"
         : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
+        // Another leader would show clients other data, and a move of peers could delete the only right replica.
+        : health.FindingOf(info.Region.Id) is { } finding ? ReplicaHealth.Describe(finding)
         : info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter) ? "its peers are changing"
         : "";
 
@@ -172,6 +179,7 @@ internal sealed class ClusterView(
 
     public string WhyNotMovable(RegionInfo info) =>
         WhyLeaderStays(info) is { Length: > 0 } why ? why
+        : health.UnfitOf(info.Region) is [var unfit, ..] ? $"its replica on store {unfit.StoreId} has to be replaced"
         : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge
             ? $"region {merge.Goal.RegionId} merges into it"
         : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
@@ -205,7 +213,7 @@ internal sealed class ClusterView(
         [
             .. info.Region.Peers
                 .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustEvacuate(p.StoreId, now)
-                    && stores.Satisfies(p.StoreId, rules.Learners))
+                    && stores.Satisfies(p.StoreId, rules.Learners) && !health.IsUnfit(p))
                 .OrderBy(p => IsLeaving(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId)
                 .Take(WantedLearners(rules)),
         ];

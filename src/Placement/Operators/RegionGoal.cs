@@ -38,6 +38,9 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     /// <summary>Stores that had a voter when the goal was set. A learner that remains there is removed.</summary>
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
+    /// <summary>The stores whose replica is damaged or wrong. It must not lead, because new replicas are copies of the leader's.</summary>
+    public IReadOnlyList<ulong> Unfit { get; init; } = [];
+
     /// <summary>
     /// Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined anew for each step.
     /// </summary>

@@ -50,12 +50,17 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         var learners = region.Peers.Where(p => p.Role == PeerRole.Learner).ToList();
         var ready = learners.Find(p => missing.Contains(p.StoreId) && !IsPending(p, pending) && stores.IsUp(p.StoreId, now));
 
-        if ((stores.MustEvacuate(leader.StoreId, now)
+        if (goal.Unfit.Count > 0)
+            pending = [.. pending, .. region.Peers.Where(p => goal.Unfit.Contains(p.StoreId))];
+        if ((stores.MustEvacuate(leader.StoreId, now) || goal.Unfit.Contains(leader.StoreId)
                 || (leaving.Exists(p => p.Id == leader.Id) && (missing.Count == 0 || ready is not null)))
             && Successors(region, pending, wanted, goal.Leader, now) is { Count: > 0 } successors)
         {
             return new RegionStep(new TransferLeader { Peer = successors[0], Peers = { successors } });
         }
+
+        if (goal.Unfit.Contains(leader.StoreId))
+            return RegionStep.Wait("the leader's replica has to be replaced, but no voter with a good copy can take over");
 
         // A goal without stores leaves the learner of a repair as it is.
         var unneeded = learners.Find(p => !wanted.Contains(p.StoreId) && !goal.Learners.Contains(p.StoreId) && IsRemovable(p, goal, now));

@@ -27,6 +27,8 @@ internal sealed class RegionExplainer(
         var answer = call.Response;
         answer.Region = inspector.Describe(info, call.Now);
         answer.Findings.Add(ExplainRepair(info, view));
+        if (view.Health.FindingOf(info.Region.Id) is { } found)
+            answer.Findings.Add(new RegionFinding { Kind = "verify", Conclusion = ReplicaHealth.Describe(found) });
         answer.Findings.Add(new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding });
         answer.Findings.AddRange(schedulers.All.Where(s => s.Algorithm is BalanceLeader or BalanceRegion)
             .Select(s => ExplainBalance(info, view, movesLeader: s.Algorithm is BalanceLeader)));

@@ -5,11 +5,13 @@ using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
+using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 
 namespace TiKvActors.Placement.Regions;
 
 /// <summary>Lists regions with their problems, and counts the problems of all regions, for administrators.</summary>
-internal sealed class RegionInspector(StoreTable stores, RegionTable regions, OperatorTable operators, PlacementRuleService rules)
+internal sealed class RegionInspector(
+    StoreTable stores, RegionTable regions, OperatorTable operators, PlacementRuleService rules, ReplicaHealth health)
 {
     private const int MaxListed = 10_000;
     private const int MaxSamples = 10;
@@ -129,6 +131,11 @@ internal sealed class RegionInspector(StoreTable stores, RegionTable regions, Op
             yield return RegionProblem.RemovingPeer;
         if (info.Leader is null || !stores.IsAlive(info.Leader.StoreId, now))
             yield return RegionProblem.NoLeader;
+        var finding = health.FindingOf(info.Region.Id);
+        if (finding?.Verdict == Verdict.Different)
+            yield return RegionProblem.InconsistentPeer;
+        if (finding?.Verdict == Verdict.Unreadable || health.UnfitOf(info.Region).Any(health.IsDamaged))
+            yield return RegionProblem.DamagedPeer;
         if (info.Statistics.ApproximateSize < RegionTable.SmallestSize)
             yield return RegionProblem.EmptyRegion;
     }

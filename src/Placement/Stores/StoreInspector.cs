@@ -1,17 +1,20 @@
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Stores;
 
 /// <summary>Describes the stores for administrators: their condition, their scores, and the progress of removals.</summary>
-internal sealed class StoreInspector(ClusterViews views, StoreRemoval removal, ReplicationMonitor replication)
+internal sealed class StoreInspector(
+    ClusterViews views, StoreRemoval removal, ReplicationMonitor replication, ReplicaReplacement replacement)
 {
     public void GetStatus(GetStoreStatusRequest request, PdCall<GetStoreStatusResponse> call)
     {
         var now = call.Now;
         call.Response.Replication = replication.StatusAt(now);
+        call.Response.Replication.Warnings.AddRange(replacement.Warnings(now));
         var view = views.Exact(now);
         foreach (var store in view.Stores.All.Where(s => request.StoreId == 0 || s.Id == request.StoreId))
         {
@@ -29,6 +32,7 @@ internal sealed class StoreInspector(ClusterViews views, StoreRemoval removal, R
                 RegionScore = store.State == StoreState.Up ? view.RegionScore(store.Id) : 0,
                 RegionsSize = (ulong)load.Size,
                 LeadersSize = (ulong)load.LeadersSize,
+                Damage = view.Stores.StatsOf(store.Id)?.Damage ?? "",
             });
         }
     }

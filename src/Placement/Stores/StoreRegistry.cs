@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
@@ -10,7 +11,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Stores;
 
 /// <summary>Registers stores, takes their heartbeats, and creates the first region once the initial stores have registered.</summary>
-internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreTable stores, StoreRemoval removal)
+internal sealed class StoreRegistry(
+    ClusterInfo cluster, IdAllocator ids, StoreTable stores, StoreRemoval removal, ReplicaReplacement replacement)
 {
     /// <summary>How long a store that was started at a new address has to wait for a sign of life from its old address.</summary>
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
@@ -76,6 +78,7 @@ internal sealed class StoreRegistry(ClusterInfo cluster, IdAllocator ids, StoreT
         else
         {
             stores.NoteHeartbeat(request.Stats!, call.Now, request.IsStopping);
+            replacement.NoteDamage(request.Stats!, call);
             call.Response.State = store.NodeState;
             call.Response.MajoritySeconds = stores.MajoritySeconds();
             call.Events.AddRange(removal.NewTombstones());

@@ -54,4 +54,7 @@ internal sealed record SchedulingConfig
 
     /// <summary>Whether PD removes learners and voters that a region doesn't need.</summary>
     public bool RemoveExtraReplica { get; init; } = true;
+
+    /// <summary>The pause between two regions whose replicas PD compares by itself. Zero: it compares only suspect regions.</summary>
+    public TimeSpan VerifyInterval { get; init; } = TimeSpan.FromMinutes(1);
 }

@@ -55,6 +55,9 @@ internal static partial class SchedulingSettings
             "low-space-ratio", "the used part of its capacity above which a store gets no peers for balance",
             c => Text(c.LowSpaceRatio), (c, v) => c with { LowSpaceRatio = Ratio(v) }),
         new(
+            "verify-interval", "the pause between two regions whose replicas PD compares; 0: only suspect regions",
+            c => Text(c.VerifyInterval), (c, v) => c with { VerifyInterval = v is "0" or "0s" ? TimeSpan.Zero : Time(v) }),
+        new(
             "remove-extra-replica", "whether PD removes peers that a region does not need",
             c => c.RemoveExtraReplica ? "on" : "off", (c, v) => c with { RemoveExtraReplica = Switch(v) }),
     ];

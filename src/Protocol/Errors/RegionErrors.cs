@@ -56,6 +56,15 @@ public static class RegionErrors
         NotLeader = new NotLeader { RegionId = regionId },
     };
 
+    /// <summary>
+    /// The error for a request whose data this store cannot read. It is <c>not_leader</c>, because that makes clients try another replica.
+    /// </summary>
+    public static Error Unreadable(ulong regionId, string reason) => new()
+    {
+        Message = Text($"region {regionId} could not be read: {reason}"),
+        NotLeader = new NotLeader { RegionId = regionId },
+    };
+
     public static Error StaleCommand(string reason) => new() { Message = $"stale command: {reason}", StaleCommand = new StaleCommand() };
 
     /// <param name="requested">The epoch in the request; null if it had none.</param>

@@ -190,6 +190,12 @@ public static class Manifests
         ("pCGr", CheckRegionsResponse.Descriptor),
         ("pER", ExplainRegionRequest.Descriptor),
         ("pERr", ExplainRegionResponse.Descriptor),
+        ("pVR", VerifyRegionRequest.Descriptor),
+        ("pVRr", VerifyRegionResponse.Descriptor),
+        ("pXR", ReplaceReplicasRequest.Descriptor),
+        ("pXRr", ReplaceReplicasResponse.Descriptor),
+        ("pHS", ReportHashRequest.Descriptor),
+        ("pHSr", ReportHashResponse.Descriptor),
         ("pLO", ListOperatorsRequest.Descriptor),
         ("pLOr", ListOperatorsResponse.Descriptor),
         ("pAO", AddOperatorRequest.Descriptor),
@@ -281,6 +287,7 @@ public static class Manifests
         ("dRN", ReplicasChanged.Descriptor),
         ("dSE", SettingChanged.Descriptor),
         ("dSD", SchedulerChanged.Descriptor),
+        ("dVC", VerdictChanged.Descriptor),
         ("dPR", PlacementRuleChanged.Descriptor),
     ];
 

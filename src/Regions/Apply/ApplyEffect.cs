@@ -2,6 +2,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Regions.Apply;
@@ -42,6 +43,9 @@ internal abstract record ApplyEffect(ulong Index)
     /// </summary>
     /// <param name="IsRolledBack">True if the region's own merge was rolled back: it serves requests again.</param>
     internal sealed record MergeEnded(ulong Index, Region Region, bool IsRolledBack = false) : ApplyEffect(Index);
+
+    /// <summary>The rows have to be hashed as they are at this entry.</summary>
+    internal sealed record HashWanted(ulong Index, Region Region, ComputeHashRequest Command) : ApplyEffect(Index);
 
     internal sealed record LogCompacted(ulong Index, ulong CompactIndex, ulong CompactTerm) : ApplyEffect(Index);
 }

@@ -56,7 +56,10 @@ internal sealed partial class RegionApplier(
 
     public WrittenTotals Written { get; private set; }
 
-    /// <summary>Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch.</summary>
+    /// <summary>
+    /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry with the effect
+    /// <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that entry.
+    /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
     public void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
     {
@@ -72,6 +75,8 @@ internal sealed partial class RegionApplier(
             Apply(entry, batch, effects);
             AppliedIndex = entry.Index;
             Cleared.NoteLocks(LockCount, entry.Index);
+            if (effects is [.., ApplyEffect.HashWanted wanted] && wanted.Index == entry.Index)
+                return;
         }
     }
 
@@ -243,6 +248,12 @@ internal sealed partial class RegionApplier(
                 return;
             case AdminCmdType.RollbackMerge when Region.Id != MetaRegion.Id:
                 RollBackMerge(entry.Index, command, batch, effects);
+                return;
+            case AdminCmdType.ComputeHash when Region.Id != MetaRegion.Id:
+                // On some stores the target of the merge may already write to the range.
+                effects.Add(Merge is null
+                    ? new ApplyEffect.HashWanted(entry.Index, Region, command.AdminRequest.ComputeHash)
+                    : new ApplyEffect.Refused(entry.Index, RegionErrors.ProposalInMergingMode(Region.Id)));
                 return;
             default:
                 throw new InvariantViolationException(

@@ -111,7 +111,8 @@ internal interface IPeerHost
     void RunSync(string what, Func<object> work);
 
     /// <summary>
-    /// Measures the region's data, without making slow jobs wait. Then <see cref="RegionMeasured"/>, or <see cref="JobFailed"/>.
+    /// Measures the region's data, without making slow jobs wait. Then <see cref="RegionMeasured"/>,
+    /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
     /// </summary>
     /// <param name="isSearch">Whether to read all rows and find the keys at which a large region should be split.</param>
     void Measure(Region region, bool isSearch);
@@ -158,6 +159,9 @@ internal interface IPeerHost
     void RegionsCreated(IReadOnlyList<Region> regions, bool campaign);
 
     void PeerDestroyed(Region tombstone);
+
+    /// <summary>Tells the store that this replica has met a damaged file, so that PD replaces it. May be called again.</summary>
+    void ReportDamage(string damage);
 
     /// <summary>Tells the store that a region was merged into this one, so that its peer on the store ends.</summary>
     /// <param name="preparedAt">The index of PrepareMerge in the region's log.</param>

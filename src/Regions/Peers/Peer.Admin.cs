@@ -166,6 +166,24 @@ internal sealed partial class Peer
         }
     }
 
+    /// <summary>
+    /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that responds it goes on
+    /// leading, and serves what it can. The voters take turns in the order of their ids, so two damaged replicas can't keep a good one out.
+    /// </summary>
+    public void StepAside(TimeSpan now)
+    {
+        if (!IsLeader || _raft.IsTransferring)
+            return;
+        var successors = _raft.Followers.Where(f => f is { IsLearner: false, SilentChecks: < 2, State: ReplicationState.Replicate })
+            .OrderBy(f => (f.SilentChecks, f.Id < Self.Id, f.Id)).ToList();
+        if (successors.Count == 0)
+            return;
+        Hibernation.NoteActivity(now);
+        ProposeOpenBatch();
+        Scheduler.ProposeMemoryLocks();
+        _raft.TransferLeader(successors[0].Id);
+    }
+
     // ---- recovery from the loss of a majority
 
     // If a region has lost the majority of its voters for good, PD tells the remaining peers to ignore the lost ones. They elect a leader,

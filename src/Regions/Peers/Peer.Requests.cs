@@ -140,6 +140,10 @@ internal sealed partial class Peer
             case TransferLeaderRequest transfer:
                 TransferLeader(transfer);
                 break;
+            case HashRequest hash:
+                var command = new AdminRequest { CmdType = AdminCmdType.ComputeHash, ComputeHash = hash.Command };
+                Propose([hash], new RaftCmdRequest { AdminRequest = command });
+                break;
             default:
                 throw new InvalidOperationException($"{request.GetType().Name} is no request of a region");
         }

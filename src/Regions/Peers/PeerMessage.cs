@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Deadlockpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -111,8 +112,15 @@ internal static class PeerMessage
     /// </summary>
     public sealed record Decided(IReadOnlyList<(LatchedRequest Request, Exception? Failure)> Requests);
 
-    /// <summary>The store's data can't be read. The peer must stop.</summary>
+    /// <summary>The disk has failed a read for a client or a follower. Another replica should lead the region.</summary>
     public sealed record ReadFailed(Exception Cause);
+
+    /// <summary>A job that no client waits for has met a damaged file, and has no result.</summary>
+    public sealed record DamageFound(Exception Cause);
+
+    /// <summary>The rows were hashed for a verification, or <paramref name="Hash"/> says why they were not.</summary>
+    /// <param name="Failure">The error of the disk; null if there was none.</param>
+    public sealed record Hashed(ApplyEffect.HashWanted Wanted, ReplicaHash Hash, Exception? Failure);
 
     /// <param name="Region">The region as of <paramref name="Index"/>; null if there is no snapshot.</param>
     public sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index);

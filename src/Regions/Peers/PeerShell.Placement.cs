@@ -85,6 +85,19 @@ internal sealed partial class PeerShell
             _peer.Submit(new PdMergeRequest(context, target, _host.Events), _host.Now);
     }
 
+    private void ReportHash(PeerMessage.Hashed hashed)
+    {
+        ReportIfDamage(hashed.Failure);
+        _host.TellPd(new ReportHashRequest
+        {
+            Header = PdHeader(),
+            VerificationId = hashed.Wanted.Command.VerificationId,
+            Index = hashed.Wanted.Index,
+            Region = hashed.Wanted.Region,
+            Replica = new ReplicaHash(hashed.Hash) { Peer = _peer.Self },
+        });
+    }
+
     private void OnRoleChange()
     {
         _wasLeader = _peer.IsLeader;
@@ -153,7 +166,7 @@ internal sealed partial class PeerShell
             case ReportLockWaitsResponse response:
                 OnCycles(response);
                 return true;
-            case ReportBatchSplitResponse:
+            case ReportBatchSplitResponse or ReportHashResponse:
                 return true;
             default:
                 return false;

@@ -154,7 +154,7 @@ internal sealed partial class PeerShell
             case PeerMessage.Decided or PeerMessage.ReadFailed or LogEntriesRead or DataSynced or PeerMessage.ApplyFailed:
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed
                 or PeerMessage.Tick or RaftMessage:
-            case RegionMeasured or MergeStored:
+            case RegionMeasured or MergeStored or RegionToVerify:
                 // Answers that the installation has made obsolete, and messages that Raft repeats.
                 return true;
             default:

@@ -151,7 +151,14 @@ internal sealed partial class PeerShell
                 BeginHandOver();
                 return true;
             case JobFailed failed when _phase != Phase.Refusing:
+                ReportIfDamage(failed.Cause);
                 throw new PeerFailedException($"{Name}: {failed.What} failed", failed.Cause);
+            case PeerMessage.DamageFound found:
+                ReportIfDamage(found.Cause);
+                return true;
+            case PeerMessage.Hashed hashed:
+                ReportHash(hashed);
+                return true;
         }
 
         if (message is MergeTargetRead read)
@@ -239,9 +246,14 @@ internal sealed partial class PeerShell
                 _peer.ProvideEntries(read.Read, read.Entries);
                 break;
             case PeerMessage.ApplyFailed failed:
+                ReportIfDamage(failed.Cause);
                 throw new PeerFailedException($"{Name}: committed entries cannot be applied", failed.Cause);
             case PeerMessage.ReadFailed failed:
-                throw new PeerFailedException($"{Name}: its data cannot be read", failed.Cause);
+                OnReadFailed(failed.Cause);
+                break;
+            case RegionToVerify wanted:
+                _peer.Submit(new HashRequest(CurrentContext(), wanted, _host.Events), _host.Now);
+                break;
             default:
                 if (!OnSnapshotMessage(message) && !OnPdMessage(message) && !OnMergeMessage(message))
                     return false;
@@ -473,16 +485,35 @@ internal sealed partial class PeerShell
             if (failure is null)
             {
                 _peer.Scheduler.Decided(request, _host.Now);
-                continue;
             }
-
-            _peer.Scheduler.DecisionFailed(request, $"region {_start.RegionId} could not be read: {failure.Message}");
-            if (DiskErrors.IsLocal(failure))
+            else if (DiskErrors.IsLocal(failure))
+            {
+                _peer.Scheduler.EndStep(request, RegionErrors.Unreadable(_start.RegionId, failure.Message));
                 broken = failure;
+            }
+            else
+            {
+                _peer.Scheduler.DecisionFailed(request, $"region {_start.RegionId} could not be read: {failure.Message}");
+            }
         }
 
         if (broken is not null)
-            throw new PeerFailedException($"{Name}: its data cannot be read", broken);
+            OnReadFailed(broken);
+    }
+
+    /// <summary>Lets another replica serve the clients. This one keeps its vote, because its log is not affected.</summary>
+    private void OnReadFailed(Exception cause)
+    {
+        _host.Counters.AddFailedRead();
+        ReportIfDamage(cause);
+        _peer.StepAside(_host.Now);
+    }
+
+    /// <summary>Has the replica replaced if the error comes from a damaged file. Other errors of the disk may pass.</summary>
+    public void ReportIfDamage(Exception? cause)
+    {
+        if (DiskErrors.IsLocalDamage(cause) && _phase != Phase.Destroying)
+            _host.ReportDamage(cause!.GetBaseException().Message);
     }
 
     /// <summary>Does what is due after a tick, which <see cref="CountTicks"/> has passed to the peer.</summary>

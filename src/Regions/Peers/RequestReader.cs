@@ -19,8 +19,14 @@ internal static class RequestReader
         catch (Exception e)
         {
             events.ReadFailed(task.Region.Id, task.Request.GetType().Name, e);
+            if (DiskErrors.IsLocal(e))
+            {
+                task.Request.Fail(RegionErrors.Unreadable(task.Region.Id, e.Message));
+                return new PeerMessage.ReadFailed(e);
+            }
+
             task.Request.FailRead($"region {task.Region.Id} could not be read: {e.Message}");
-            return DiskErrors.IsLocal(e) ? new PeerMessage.ReadFailed(e) : null;
+            return null;
         }
     }
 

@@ -11,8 +11,8 @@ namespace TiKvActors.Regions.Snapshots;
 /// replaces it, and one that isn't pulled for a while is dropped. Not thread-safe; reads the disk.
 /// </summary>
 /// <param name="tell">
-/// Sends <see cref="PeerMessage.SnapshotMade"/> or <see cref="PeerMessage.SnapshotDelivered"/> to the peer, or
-/// <see cref="PeerMessage.ReadFailed"/> if the disk fails.
+/// Sends <see cref="PeerMessage.SnapshotMade"/> or <see cref="PeerMessage.SnapshotDelivered"/> to the peer, and then
+/// <see cref="PeerMessage.ReadFailed"/> if the disk has failed.
 /// </param>
 internal sealed class SnapshotOffers<TPeer>(
     IDataEngine engine, TimeSpan patience, ulong clusterId, ulong storeId, Action<TPeer, object> tell, IRegionEvents events)
@@ -61,7 +61,9 @@ internal sealed class SnapshotOffers<TPeer>(
         {
             // Tell the peer. The leader asks again as long as the follower needs a snapshot.
             events.SnapshotSourceFailed(regionId, e.Message);
-            tell(peer, DiskErrors.Is(e) ? new PeerMessage.ReadFailed(e) : new PeerMessage.SnapshotMade(toPeer, null, 0));
+            tell(peer, new PeerMessage.SnapshotMade(toPeer, null, 0));
+            if (DiskErrors.Is(e))
+                tell(peer, new PeerMessage.ReadFailed(e));
         }
     }
 

@@ -18,8 +18,10 @@ namespace TiKvActors.Regions.Stores;
 /// Schedules a call of <see cref="Write"/> after all messages that are already waiting. That way one batch gets entries of many regions.
 /// </param>
 /// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the gather time.</param>
+/// <param name="hash">Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.</param>
 internal sealed class EntryApplier<TPeer>(
-    IDataEngine engine, int batchBytes, Action<TPeer, object> tell, Action flushLater, Action flushGathered, IRegionEvents events)
+    IDataEngine engine, int batchBytes, Action<TPeer, object> tell, Action flushLater, Action flushGathered, IRegionEvents events,
+    Action<TPeer, ApplyEffect.HashWanted>? hash = null)
     : IDisposable
 {
     private sealed class OpenBatch(IDataEngine engine)
@@ -79,8 +81,17 @@ internal sealed class EntryApplier<TPeer>(
             return;
         if (region.Applier.NeedsLocks && !TryFindLocks(region))
             return;
-        if (entries.Count > 0 && !TryApply(region, entries, region.Batch ?? (isAwaited ? _awaited : _gathering)))
-            return;
+        while (entries.Count > 0)
+        {
+            if (!TryApply(region, entries, region.Batch ?? (isAwaited ? _awaited : _gathering)))
+                return;
+            if (region.Effects is not [.., ApplyEffect.HashWanted wanted])
+                break;
+            if (!TryHash(region, wanted))
+                return;
+            entries = [.. entries.SkipWhile(e => e.Index <= wanted.Index)];
+        }
+
         if (region.Batch is not { } batch)
             return;
         batch.IsAwaited |= isAwaited || region.Effects.Count > 0;
@@ -129,6 +140,16 @@ internal sealed class EntryApplier<TPeer>(
             batch.Regions.Add(region);
         }
 
+        return true;
+    }
+
+    /// <summary>Writes the region's rows up to the entry, and has them hashed before later entries change them.</summary>
+    private bool TryHash(Region region, ApplyEffect.HashWanted wanted)
+    {
+        WriteBatchOf(region);
+        if (region.HasFailed)
+            return false;
+        hash?.Invoke(region.Peer, wanted);
         return true;
     }
 

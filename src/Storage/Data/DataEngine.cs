@@ -20,6 +20,7 @@ public sealed partial class DataEngine : IDataEngine
     private readonly string _path;
     private readonly Lock _syncGate = new();
     private readonly CallWatch _watch;
+    private readonly DamageRecord _damage;
     private readonly TaskCompletionSource<DataEngineFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private DataEngineFailedException? _failure;
     private volatile bool _isClosed;
@@ -42,6 +43,8 @@ public sealed partial class DataEngine : IDataEngine
         WriteAheadLog.CreateIfMissing(path);
         var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
         var familyOptions = EngineOptions.Family(settings, cache);
+        _damage = new DamageRecord(path);
+        familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();
         expiry.AddTo(familyOptions);
         _db = EngineOptions.Open(databaseOptions.WithoutPreallocation(), path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
@@ -54,6 +57,8 @@ public sealed partial class DataEngine : IDataEngine
             _db.Dispose();
             throw;
         }
+        if (_damage.ExistedAtOpen)
+            Native.Instance.rocksdb_disable_manual_compaction(_db.Handle);
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(
             $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
                 + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
@@ -73,6 +78,15 @@ public sealed partial class DataEngine : IDataEngine
     /// engines and recover every peer.
     /// </summary>
     public Task<DataEngineFailedException> Failed => _failed.Task;
+
+    /// <summary>
+    /// Completes with a description when a table file is found to be damaged, or at once if that was before the engine was opened. The
+    /// engine then compacts no more, so that it can still be written. Only reads of the damaged blocks fail.
+    /// </summary>
+    public Task<string> Damaged => _damage.Found;
+
+    /// <summary>The result of <see cref="Damaged"/>; null while no damage is known.</summary>
+    public string? Damage => _damage.Found.IsCompleted ? _damage.Found.Result : null;
 
     /// <summary>The number of batches written since the engine was opened.</summary>
     public long Writes => Volatile.Read(ref _writes);
@@ -198,6 +212,20 @@ public sealed partial class DataEngine : IDataEngine
     internal void Ingest(ColumnFamily family, string file) =>
         Change(() => _db.IngestExternalFiles([file], EngineOptions.IngestByLink, Handle(family)), isWatched: false);
 
+    /// <summary>Notes the error of a read, which may have met a damaged table file.</summary>
+    internal void NoteReadError(RocksDbException error)
+    {
+        if (_damage.IsAboutTable(error))
+            _damage.Add(error, StopCompactions);
+    }
+
+    private void StopCompactions()
+    {
+        Native.Instance.rocksdb_disable_manual_compaction(_db.Handle);
+        foreach (var family in ColumnFamilies.Physical)
+            Native.Instance.rocksdb_set_options_cf(_db.Handle, Handle(family).Handle, 1, ["disable_auto_compactions"], ["true"]);
+    }
+
     internal void WriteIdentity(StoreIdentity identity)
     {
         using var batch = NewBatch();
@@ -243,6 +271,15 @@ public sealed partial class DataEngine : IDataEngine
                 throw new DataEngineFailedException(failure.Message, failure);
             change();
         }
+        catch (RocksDbException e) when (_damage.IsAboutTable(e) && !_damage.ExistedAtOpen)
+        {
+            // A compaction has met the damage. Without compactions the engine works again once it is reopened, so the failure has no
+            // cause that would count as damage: that would end the store, and blame the replica that happens to write.
+            _damage.Add(e, stopCompactions: () => { });
+            var failure = new DataEngineFailedException($"a compaction of the data engine {_path} failed: {e.Message}", null);
+            Fail(failure);
+            throw failure;
+        }
         catch (RocksDbException e)
         {
             Fail(new DataEngineFailedException($"a write to the data engine {_path} failed: {e.Message}", e));
@@ -261,6 +298,11 @@ public sealed partial class DataEngine : IDataEngine
         try
         {
             return _db.Get(key, new RecordReader<T>(NameOf(family), key.ToArray(), parser), Handle(family));
+        }
+        catch (RocksDbException e)
+        {
+            NoteReadError(e);
+            throw;
         }
         finally
         {

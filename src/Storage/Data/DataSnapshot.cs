@@ -42,10 +42,20 @@ public sealed class DataSnapshot : IDataSnapshot
         var key = length <= StackBytes ? stackalloc byte[StackBytes] : rented = ArrayPool<byte>.Shared.Rent(length);
         prefix.CopyTo(key);
         regionKey.CopyTo(key[prefix.Length..]);
-        var value = _engine.Db.Get(key[..length], _engine.Handle(family), _options);
-        if (rented is not null)
-            ArrayPool<byte>.Shared.Return(rented);
-        return value;
+        try
+        {
+            return _engine.Db.Get(key[..length], _engine.Handle(family), _options);
+        }
+        catch (RocksDbException e)
+        {
+            _engine.NoteReadError(e);
+            throw;
+        }
+        finally
+        {
+            if (rented is not null)
+                ArrayPool<byte>.Shared.Return(rented);
+        }
     }
 
     /// <summary>Opens a cursor over the keys in [start, end). An empty end means no upper bound.</summary>

@@ -40,7 +40,7 @@ public sealed unsafe class RangeCursor : IRangeCursor
     }
 
     /// <exception cref="RocksDbException">The last move failed because of a disk error or a damaged file.</exception>
-    public bool Valid => _isAtKey || OpenIterator.ValidOrThrow();
+    public bool Valid => _isAtKey || ValidOrThrow();
 
     /// <summary>Valid until the cursor moves.</summary>
     public ReadOnlySpan<byte> Key
@@ -88,6 +88,19 @@ public sealed unsafe class RangeCursor : IRangeCursor
         iterator.Dispose();
         _options.Dispose();
         _engine.Gate.Exit();
+    }
+
+    private bool ValidOrThrow()
+    {
+        try
+        {
+            return OpenIterator.ValidOrThrow();
+        }
+        catch (RocksDbException e)
+        {
+            _engine.NoteReadError(e);
+            throw;
+        }
     }
 
     private void NoteMove(Iterator iterator)

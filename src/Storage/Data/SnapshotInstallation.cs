@@ -78,9 +78,22 @@ public static class SnapshotInstallation
         foreach (var family in ColumnFamilies.Of(region.Id))
         {
             using var cursor = snapshot.OpenCursor(family, region.StartKey.Span, region.EndKey.Span, fillCache: false);
-            cursor.SeekToFirst();
-            if (cursor.Valid)
+            if (MayHaveRows(cursor))
                 batch.DeleteRange(family, region.StartKey.Span, region.EndKey.Span);
+        }
+    }
+
+    private static bool MayHaveRows(IRangeCursor cursor)
+    {
+        try
+        {
+            cursor.SeekToFirst();
+            return cursor.Valid;
+        }
+        catch (RocksDbException)
+        {
+            // The snapshot may be the replacement of the rows that can't be read.
+            return true;
         }
     }
 }

@@ -17,6 +17,9 @@ public readonly record struct ExpiryRule(APIVersion Mode, long Before)
         (Mode != APIVersion.V2 || regionKey is [RawKeySpace.RawPrefix, ..]) && RawValue.TryDecode(Mode, stored, out var value)
             ? value.LivesUntil
             : long.MaxValue;
+
+    /// <summary>Returns whether a row is a raw value that may be dropped.</summary>
+    public bool Drops(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) => LivesUntil(regionKey, stored) < Before;
 }
 
 /// <summary>
@@ -86,8 +89,7 @@ internal sealed unsafe class ExpiryFilter
     {
         var engineKey = new ReadOnlySpan<byte>(key, (int)keyBytes);
         var prefix = Keys.DataPrefix(ColumnFamily.Default);
-        var isExpired = engineKey.StartsWith(prefix)
-            && rule->LivesUntil(engineKey[prefix.Length..], new ReadOnlySpan<byte>(value, (int)valueBytes)) < rule->Before;
+        var isExpired = engineKey.StartsWith(prefix) && rule->Drops(engineKey[prefix.Length..], new ReadOnlySpan<byte>(value, (int)valueBytes));
         return isExpired ? (byte)1 : (byte)0;
     }
 

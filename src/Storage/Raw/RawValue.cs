@@ -22,7 +22,7 @@ public readonly ref struct RawValue
     private const int ExpiryBytes = 8;
     private const ulong InMilliseconds = 1ul << 63;
 
-    /// <summary>How long a value stays on the disk at least after it has expired.</summary>
+    /// <summary>How long a value must have been expired, by a store's own clock, before the store may drop it.</summary>
     public static readonly TimeSpan ExpiryGrace = TimeSpan.FromSeconds(30);
 
     private RawValue(ReadOnlySpan<byte> userValue, ulong expiresAt)

@@ -26,6 +26,11 @@ public static class DiskErrors
         e is CorruptionException or StaleDirectoryException || (e is RocksDbException && IsDamage(e.Message))
         || (e is not null && IsDamage(e.InnerException));
 
+    /// <summary>Returns true if RocksDB has found a damaged file. Other replicas are not affected by that.</summary>
+    /// <param name="e">The exception; its inner exceptions are checked, too.</param>
+    public static bool IsLocalDamage(Exception? e) =>
+        e is not null && ((e is RocksDbException && IsDamage(e.Message)) || IsLocalDamage(e.InnerException));
+
     /// <summary>Opens a part of a store, and turns disk errors into exceptions that say what they mean for the store.</summary>
     /// <param name="place">The directory, in case the error's message names no file.</param>
     /// <exception cref="CorruptionException">A file is damaged or missing.</exception>

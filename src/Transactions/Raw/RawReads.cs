@@ -24,7 +24,17 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
 
     public override (int Bytes, int Rows) Sent => scope.Sent;
 
-    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
+    /// <summary>
+    /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and would take the
+    /// response for complete.
+    /// </summary>
+    public override void FailRead(string why)
+    {
+        if (request is RawScanRequest or RawBatchScanRequest or RawBatchGetRequest)
+            Fail(RegionErrors.Other(why));
+        else
+            scope.Responder.Respond(scope.Fail(request, why));
+    }
 
     /// <returns>The value and its remaining TTL; null if there is no value, or if it has expired.</returns>
     protected (ByteString Value, ulong Ttl)? ReadLive(IDataSnapshot snapshot, ColumnFamily family, ByteString regionKey, long now)

@@ -74,25 +74,29 @@ public sealed class ReaderTests
     }
 
     [Fact]
-    public async Task Leader_that_reads_corrupt_data_stops_and_another_peer_takes_over()
+    public async Task Leader_that_reads_corrupt_data_steps_aside_and_is_replaced()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.store.peer-restart-backoff = 1s");
+        await using var cluster = await TestCluster.StartAsync();
         await cluster.Client.PutAsync("a", "1");
         var leader = await cluster.LeaderOfAsync("a");
         var (engines, router) = (leader.Node.Tikv.Engines, leader.Node.Tikv.Node!.Services!.Router);
-        var peer = router.Find(leader.Status.Region.Id)!;
         var read = new DamagedRead(leader.Status);
-        peer.Tell(new PeerMessage.Submit([read]), ActorRefs.NoSender);
+        router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([read]), ActorRefs.NoSender);
 
         await Eventually.TrueAsync(() => read.Failure is not null, "the read is answered");
         Assert.Contains("could not be read: Corruption: made by a test", read.Failure!.Message, StringComparison.Ordinal);
+        Assert.NotNull(read.Failure.NotLeader);
         await Eventually.TrueAsync(
             async () => (await cluster.LeaderOfAsync("a")).Status.Self.Id != leader.Status.Self.Id, "another peer leads");
         Assert.Equal("1", await cluster.Client.GetAsync("a"));
         await cluster.Client.PutAsync("a", "2");
-        Assert.Contains(leader.Node.Log.Lines, l => l.Contains("its data cannot be read", StringComparison.Ordinal));
-        await Eventually.TrueAsync(() => router.Find(leader.Status.Region.Id) is { } next && !next.Equals(peer), "the peer has come back");
+        await Eventually.TrueAsync(
+            async () => (await cluster.LeaderOfAsync("a")).Status.Region.Peers
+                .Any(p => p.StoreId == leader.Node.StoreId && p.Id != leader.Status.Self.Id && p.Role == PeerRole.Voter),
+            "the store has a new voter");
+        Assert.Contains("Corruption: made by a test", Assert.Single(leader.Node.Log.Of("TKA250")), StringComparison.Ordinal);
         await cluster.AllReplicasAreEqualAsync();
+        Assert.Equal(0, leader.Node.Tikv.Counters.DamagedReplicas);
         Assert.Same(engines, leader.Node.Tikv.Engines);
     }
 

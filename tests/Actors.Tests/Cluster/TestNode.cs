@@ -61,6 +61,8 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
                 split-keyspaces = off
                 # Most tests expect that leaders and peers stay where they are.
                 schedulers = []
+                # Tests count entries and ticks.
+                verify-interval = 0
               }
               store {
                 pd-retry-interval = 100ms

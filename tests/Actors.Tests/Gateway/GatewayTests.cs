@@ -150,7 +150,7 @@ public sealed class GatewayTests(OneNode shared)
     }
 
     [Fact]
-    public async Task Corrupt_value_is_reported_in_the_answer_and_not_as_a_region_error()
+    public async Task Corrupt_value_is_reported_in_a_field_that_clients_read()
     {
         var data = _cluster.Node(1).Tikv.Engines!.Data;
         using (var batch = data.NewBatch())
@@ -166,20 +166,24 @@ public sealed class GatewayTests(OneNode shared)
         Told(await Client.SendAsync<RawGetResponse>(() => new RawGetRequest { Key = key }), r => r.Error);
         Told(await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = key }), r => r.Error);
         Told(await Client.SendAsync<RawCASResponse>(() => new RawCASRequest { Key = key, PreviousNotExist = true }), r => r.Error);
-        Told(await Client.SendAsync<RawBatchGetResponse>(() => new RawBatchGetRequest { Keys = { key } }), r => r.Pairs[0].Error.Abort);
-        Told(
-            await Client.SendAsync<RawScanResponse>(() => new RawScanRequest { StartKey = start, EndKey = end, Limit = 9 }),
-            r => r.Kvs[0].Error.Abort);
+        // TiKV's clients ignore an error in a raw pair.
         var range = new Protocol.Kvrpcpb.KeyRange { StartKey = start, EndKey = end };
-        Told(
-            await Client.SendAsync<RawBatchScanResponse>(() => new RawBatchScanRequest { Ranges = { range }, EachLimit = 9 }),
-            r => r.Kvs[0].Error.Abort);
+        await ToldByRegionErrorAsync(new RawBatchGetRequest { Keys = { key } });
+        await ToldByRegionErrorAsync(new RawScanRequest { StartKey = start, EndKey = end, Limit = 9 });
+        await ToldByRegionErrorAsync(new RawBatchScanRequest { Ranges = { range }, EachLimit = 9 });
         Told(await Client.SendAsync<RawChecksumResponse>(() => new RawChecksumRequest { Ranges = { range } }), r => r.Error);
         // The failed compare-and-swap does not block later writes of the key.
         await Client.PutAsync(Own("bad"), "good");
         Assert.Equal("good", await Client.GetAsync(Own("bad")));
         // The row is the same on every store, so a peer that stopped because of it could not be replaced by another one.
         Assert.Superset(peers, _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet());
+
+        async Task ToldByRegionErrorAsync(IRegionRequest request)
+        {
+            var response = await Client.AskLeaderAsync(await _cluster.LeaderOfAsync(Own("bad")), request);
+            Assert.Contains("could not be read", response.RegionError.Message);
+            Assert.Empty(((IPairsResponse)response).Rows);
+        }
 
         static void Told<T>(T response, Func<T, string> text)
             where T : IRegionResponse

@@ -30,6 +30,11 @@ internal sealed class SimulatedCluster
         public ulong Term { get; set; } = 6;
 
         public RegionStatistics Statistics { get; init; } = new();
+
+        /// <summary>What each peer would hash, by its id; 0 if it is not listed. A new peer gets a copy of the leader's.</summary>
+        public Dictionary<ulong, ulong> Contents { get; init; } = [];
+
+        public Peer PeerOn(ulong storeId) => Config.Peers.Single(p => p.StoreId == storeId);
     }
 
     private readonly PdConfig _config;
@@ -38,6 +43,9 @@ internal sealed class SimulatedCluster
     private readonly Random _random = new(1);
     private readonly SortedDictionary<ulong, SimulatedRegion> _regions = [];
     private readonly HashSet<ulong> _silent = [];
+
+    /// <summary>The peers whose rows can't be read, with the error.</summary>
+    private readonly Dictionary<ulong, string> _unreadable = [];
     private readonly Dictionary<ulong, StoreStats> _stats = [];
     private readonly Queue<(SimulatedRegion Region, RegionHeartbeatResponse Step)> _waitingSteps = [];
     private int _depth;
@@ -86,6 +94,12 @@ internal sealed class SimulatedCluster
 
     /// <summary>The number of steps that the regions have carried out.</summary>
     public int Steps { get; private set; }
+
+    /// <summary>The ids of the regions whose replicas have hashed their rows, in this order.</summary>
+    public List<ulong> Verified { get; } = [];
+
+    /// <summary>The smallest number of voters that a region has had after a step.</summary>
+    public int FewestVoters { get; private set; } = int.MaxValue;
 
     public RequestHeader Header => new() { ClusterId = Cluster };
 
@@ -150,6 +164,36 @@ internal sealed class SimulatedCluster
         Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Header = Header, Stats = stats });
     }
 
+    /// <summary>Gives the region's replica on a store other rows.</summary>
+    public void Diverge(ulong regionId, ulong storeId, ulong content) =>
+        _regions[regionId].Contents[_regions[regionId].PeerOn(storeId).Id] = content;
+
+    /// <summary>Makes a replica unreadable. Its store notices damage at once, or else when the replica is hashed.</summary>
+    /// <param name="error">RocksDB's message. It is about damage if it begins with Corruption.</param>
+    public void Break(ulong regionId, ulong storeId, bool isNoticed, string error = "Corruption: in 000012.sst")
+    {
+        var peer = _regions[regionId].PeerOn(storeId);
+        _unreadable[peer.Id] = error;
+        if (isNoticed)
+            NoticeDamage(regionId, peer);
+    }
+
+    public void MendDisks() => _unreadable.Clear();
+
+    private void NoticeDamage(ulong regionId, Peer peer)
+    {
+        var stats = _stats[peer.StoreId];
+        if (!_unreadable[peer.Id].StartsWith("Corruption", StringComparison.Ordinal) || stats.DamagedPeersId.Contains(peer.Id))
+            return;
+        stats.Damage = _unreadable[peer.Id];
+        stats.DamagedRegionsId.Add(regionId);
+        stats.DamagedPeersId.Add(peer.Id);
+        Set(peer.StoreId, stats);
+    }
+
+    /// <summary>Splits a region as its leader would.</summary>
+    public void Split(ulong regionId, string key) => Split(_regions[regionId], [ByteString.CopyFromUtf8(key)]);
+
     public T Ask<T>(object request) where T : IPdResponse
     {
         var decision = _pd.Process(request, Now, wall: (long)Now.TotalMilliseconds)!.Value;
@@ -188,6 +232,10 @@ internal sealed class SimulatedCluster
     /// <summary>Returns the stores of each region, the leader's first.</summary>
     public string Regions => string.Join(", ", _regions.Values.Select(r =>
         string.Join(' ', r.Config.Peers.Select(p => p.StoreId).Order().OrderBy(id => id != r.Leader))));
+
+    /// <summary>Returns what the replicas of a region hold, for example <c>1:0 2:7 3:unreadable</c>.</summary>
+    public string ContentsOf(ulong regionId) => string.Join(' ', _regions[regionId].Config.Peers.OrderBy(p => p.StoreId).Select(p =>
+        $"{p.StoreId}:{(_unreadable.ContainsKey(p.Id) ? "unreadable" : _regions[regionId].Contents.GetValueOrDefault(p.Id))}"));
 
     public ulong[] RegionIds => [.. _regions.Keys];
 
@@ -265,8 +313,29 @@ internal sealed class SimulatedCluster
 
     private void CarryOut(IReadOnlyList<PdPush> pushes)
     {
-        foreach (var step in pushes.Where(p => !_silent.Contains(ulong.Parse(p.Address.Split(':')[1]))).SelectMany(p => p.Steps.Steps))
+        var arrived = pushes.Where(p => !_silent.Contains(ulong.Parse(p.Address.Split(':')[1]))).ToList();
+        foreach (var step in arrived.SelectMany(p => p.Steps.Steps))
             CarryOut(_regions[step.RegionId], step);
+        foreach (var wanted in arrived.SelectMany(p => p.Steps.Verifications).Where(v => !LosesSteps && _regions.ContainsKey(v.RegionId)))
+            Hash(_regions[wanted.RegionId], wanted.VerificationId);
+    }
+
+    private void Hash(SimulatedRegion region, ulong id)
+    {
+        Verified.Add(region.Config.Id);
+        var (config, index) = (region.Config, (ulong)Verified.Count);
+        foreach (var peer in config.Peers.Where(p => !_silent.Contains(p.StoreId)))
+        {
+            var replica = new ReplicaHash { Peer = peer, Hash = region.Contents.GetValueOrDefault(peer.Id) };
+            if (_unreadable.TryGetValue(peer.Id, out var error))
+            {
+                (replica.Problem, replica.IsUnreadable) = (error, true);
+                NoticeDamage(config.Id, peer);
+            }
+
+            Ask<ReportHashResponse>(
+                new ReportHashRequest { Header = Header, VerificationId = id, Index = index, Region = config, Replica = replica });
+        }
     }
 
     private void CarryOut(SimulatedRegion region, RegionHeartbeatResponse step)
@@ -299,12 +368,15 @@ internal sealed class SimulatedCluster
         }
         else if (step.ChangePeerV2 is { } changes)
         {
+            foreach (var added in changes.Changes.Where(c => region.Config.Peers.All(p => p.Id != c.Peer.Id)))
+                region.Contents[added.Peer.Id] = region.Contents.GetValueOrDefault(region.PeerOn(region.Leader).Id);
             Change(region, new ChangePeerV2Request
             {
                 Changes = { changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }) },
             });
             if (changes.Changes.Count > 1)
                 Change(region, new ChangePeerV2Request());
+            FewestVoters = Math.Min(FewestVoters, RegionTable.VotersOf(region.Config));
         }
         else if (step.Merge is { } merge)
         {
@@ -369,7 +441,11 @@ internal sealed class SimulatedCluster
             if (part.Id == region.Config.Id)
                 region.Config = part;
             else
-                _regions.Add(part.Id, new SimulatedRegion(part, region.Leader) { Statistics = region.Statistics.Clone() });
+                _regions.Add(part.Id, new SimulatedRegion(part, region.Leader)
+                {
+                    Statistics = region.Statistics.Clone(),
+                    Contents = part.Peers.ToDictionary(p => p.Id, p => region.Contents.GetValueOrDefault(region.PeerOn(p.StoreId).Id)),
+                });
         }
 
         Ask<ReportBatchSplitResponse>(new ReportBatchSplitRequest { Header = Header, Regions = { parts } });

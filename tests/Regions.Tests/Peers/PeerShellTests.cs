@@ -244,6 +244,29 @@ public sealed class PeerShellTests : IDisposable
         Assert.True(host.IsAsleep);
     }
 
+    [Theory]
+    [InlineData("Corruption: block checksum mismatch in 000012.sst", true)]
+    [InlineData("IO error: While pread: 000012.sst: Input/output error", false)]
+    public void Peer_survives_a_failed_read_and_reports_only_damage(string error, bool isDamage)
+    {
+        _host.Shell.Receive(new PeerMessage.ReadFailed(DiskFaults.Of(error)));
+        Assert.Equal(isDamage ? [error] : [], _host.Damage);
+        Assert.Equal(1, _host.Counters.FailedReads);
+        var put = new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1"));
+        _host.Submit(put);
+        _host.Pump();
+        Assert.True(put.Outcome is { IsSettled: true, Error: null });
+    }
+
+    [Fact]
+    public void Peer_that_stops_at_a_damaged_file_reports_it_first()
+    {
+        var damage = DiskFaults.Of("Corruption: block checksum mismatch in 000012.sst");
+        Assert.Throws<PeerFailedException>(() => _host.Shell.Receive(new PeerMessage.ApplyFailed(damage)));
+        Assert.Throws<PeerFailedException>(() => _host.Shell.Receive(new JobFailed("reading entries", damage)));
+        Assert.Equal([damage.Message, damage.Message], _host.Damage);
+    }
+
     private Host HibernatingHost() => new(_engines.Data, _start, hibernateAfterTicks: 20);
 
     private sealed class Decisions : List<RaftEvent>, IRegionEvents
@@ -434,6 +457,10 @@ public sealed class PeerShellTests : IDisposable
         public void PeerDestroyed(Region tombstone)
         {
         }
+
+        public List<string> Damage { get; } = [];
+
+        public void ReportDamage(string damage) => Damage.Add(damage);
 
         public void HandedOver() => throw new NotSupportedException();
 

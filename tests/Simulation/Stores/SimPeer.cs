@@ -260,7 +260,12 @@ internal sealed class SimPeer : IPeerHost
         _store.Send(messages);
     }
 
-    public void TellPd(IMessage message) => _store.Cluster.Pd.Tell(this, message);
+    public void TellPd(IMessage message)
+    {
+        if (message is ReportHashRequest report)
+            _store.Cluster.Checker.ObserveHash(this, report);
+        _store.Cluster.Pd.Tell(this, message);
+    }
 
     public void SendHeartbeat(RegionHeartbeat heartbeat) => _store.Cluster.Pd.Tell(this, heartbeat);
 
@@ -304,6 +309,8 @@ internal sealed class SimPeer : IPeerHost
         World.Coverage.Count("merges: applied by a replica");
         _store.OnMerged(source, preparedAt);
     }
+
+    public void ReportDamage(string damage) => _store.Cluster.Checker.Check(false, () => $"{Name} takes itself for damaged: {damage}");
 
     public void HandedOver() => _store.OnHandedOver(RegionId);
 

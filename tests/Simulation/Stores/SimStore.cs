@@ -34,6 +34,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     private Mailbox _mailbox = null!;
     private Mailbox _slow = null!;
     private Mailbox _syncer = null!;
+    private Mailbox _hasher = null!;
     private Mailbox _source = null!;
     private Mailbox _points = null!;
     private Mailbox _scans = null!;
@@ -136,13 +137,15 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _mailbox = NewMailbox();
         _slow = NewMailbox(() => 10 * DiskSlowness);
         _syncer = NewMailbox(() => 10 * DiskSlowness);
+        _hasher = NewMailbox(() => 100 * DiskSlowness);
         _source = NewMailbox();
         _points = NewMailbox(() => 2);
         _scans = NewMailbox(() => 10);
         _gateway = NewMailbox();
         _factory = new RequestFactory(Clock, new PdTime(Clock));
         Journal = new SimJournal(this, JournalDisk);
-        _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier())];
+        var hashes = new ReplicaHashes(Engine, Cluster.Mode, Clock);
+        _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier(hashes))];
         _offers = new SnapshotOffers<SimPeer>(
             Engine, Cluster.Snapshots.ChunkTimeout, StoreCluster.ClusterId, Id, (peer, message) => peer.Post(message), Events);
         _pulls = new SnapshotPulls<SimPeer, SimReceiver>(
@@ -166,13 +169,14 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Slow(() => PeerStates.ReadAll(engine, Id), OrReopen(Loaded));
     }
 
-    private (EntryApplier<SimPeer> Applier, Mailbox Mailbox) NewApplier()
+    private (EntryApplier<SimPeer> Applier, Mailbox Mailbox) NewApplier(ReplicaHashes hashes)
     {
         var mailbox = NewMailbox(() => 4 * ApplierSlowness);
         EntryApplier<SimPeer> applier = null!;
         applier = new EntryApplier<SimPeer>(
             Engine, Cluster.ApplyBatchBytes, (peer, message) => peer.Post(message), () => mailbox.Post(() => applier.Write()),
-            () => Outside(Cluster.Settings.ApplyGatherTime, () => mailbox.Post(() => applier.WriteGathered())), Events);
+            () => Outside(Cluster.Settings.ApplyGatherTime, () => mailbox.Post(() => applier.WriteGathered())), Events,
+            (peer, wanted) => RunSlow(_hasher, hashes.Begin(wanted), peer.Post, "hashing"));
         return (applier, mailbox);
     }
 

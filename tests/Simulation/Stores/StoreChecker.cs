@@ -17,6 +17,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
     private readonly Dictionary<(ulong Region, ulong Index), (ulong Term, ulong Hash)> _committed = [];
     private readonly Dictionary<(ulong Region, ulong Index), (ulong Hash, string By)> _applied = [];
     private readonly HashSet<(ulong Region, ulong Peer)> _destroyed = [];
+    private readonly Dictionary<(ulong Region, ulong Index), (ulong Hash, string By)> _hashes = [];
     private readonly HashSet<(ulong Store, ulong Region)> _merging = [];
 
     // The unique values of the clients' writes: those that were refused, and those that took effect.
@@ -185,6 +186,18 @@ internal sealed class StoreChecker(StoreCluster cluster)
 
         if (regions.Count > 0)
             CheckRanges(store, state);
+    }
+
+    /// <summary>Checks that a verification raises no false alarm: all replicas report the same hash for the same entry.</summary>
+    public void ObserveHash(SimPeer peer, ReportHashRequest report)
+    {
+        var key = (report.Region.Id, report.Index);
+        if (report.Replica.Problem.Length > 0 || _hashes.TryAdd(key, (report.Replica.Hash, peer.Name)))
+            return;
+        cluster.World.Coverage.Count("verifications: hashes compared");
+        Check(
+            _hashes[key].Hash == report.Replica.Hash,
+            () => $"verification: {peer.Name} has another hash at entry {report.Index} than {_hashes[key].By}");
     }
 
     /// <summary>Counts the merges that a replica has prepared and rolled back.</summary>

@@ -7,6 +7,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Peers;
 using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -41,6 +42,7 @@ internal sealed class StoreNemesis
             (profile.LeaseWeight, AttackLease),
             (profile.LeaseWeight / 2, AttackTransfer),
             (profile.TransferWeight, Transfer),
+            (profile.TransferWeight / 4, FailRead),
             (profile.SplitWeight, Split),
             (profile.MembershipWeight, ChangeMembers),
             (profile.SplitWeight / 4, SplitUnderSnapshot),
@@ -61,7 +63,11 @@ internal sealed class StoreNemesis
 
     public bool IsDone { get; set; }
 
-    public void Start() => ScheduleFault();
+    public void Start()
+    {
+        ScheduleFault();
+        ScheduleVerification();
+    }
 
     /// <summary>Ends all faults and starts all stores. From now on, the stores must recover.</summary>
     public void HealEverything()
@@ -87,6 +93,16 @@ internal sealed class StoreNemesis
         Faults++;
         _world.PickWeighted(_faults)();
         ScheduleFault();
+    });
+
+    /// <summary>Has the replicas of a region hashed now and then, as PD's patrol does. The checker compares the hashes.</summary>
+    private void ScheduleVerification() => Later(1, 8, () =>
+    {
+        if (IsDone)
+            return;
+        if (AnyLeader() is { } leader)
+            leader.Post(new Protocol.RegionToVerify { RegionId = leader.RegionId, ExpiredAt = leader.Store.Clock.UnixSeconds });
+        ScheduleVerification();
     });
 
     private void Count(string fault)
@@ -323,6 +339,15 @@ internal sealed class StoreNemesis
 
         Count("leader transfer");
         BeginTransfer(leader);
+    }
+
+    /// <summary>Tells a leader that the disk has failed a read, so that it steps aside.</summary>
+    private void FailRead()
+    {
+        if (AnyLeader() is not { } leader)
+            return;
+        Count("failed read");
+        leader.Post(new PeerMessage.ReadFailed(new SimulatedFaultException("a read")));
     }
 
     private void BeginTransfer(SimPeer leader)

@@ -1,0 +1,105 @@
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
+using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
+
+namespace TiKvActors.Placement.Verification;
+
+/// <summary>Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.</summary>
+internal sealed class ReplicaReplacement(StoreTable stores, RegionTable regions, ReplicaHealth health, OperatorController controller)
+{
+    /// <summary>The number of regions that get a warning of their own.</summary>
+    private const int MaxWarnings = 10;
+
+    /// <summary>Takes the damaged replicas from a store's heartbeat.</summary>
+    public void NoteDamage(StoreStats stats, PdCall call)
+    {
+        // The report may be about a replica that was replaced meanwhile, so the id of the peer decides.
+        var damaged = new List<(ulong, Peer)>();
+        foreach (var (regionId, peerId) in stats.DamagedRegionsId.Zip(stats.DamagedPeersId))
+        {
+            if (regions.Find(regionId)?.Region.Peers.FirstOrDefault(p => p.Id == peerId && p.StoreId == stats.StoreId) is { } peer)
+                damaged.Add((regionId, peer));
+        }
+
+        foreach (var regionId in health.SetDamaged(stats.StoreId, damaged))
+            BeginRepair(regions.Find(regionId)!, call);
+    }
+
+    private void BeginRepair(RegionInfo info, PdCall call)
+    {
+        if (info.Leader is not null)
+            controller.PushNextStep(info, call.Events, call.Now);
+    }
+
+    public void Replace(ReplaceReplicasRequest request, PdCall<ReplaceReplicasResponse> call)
+    {
+        if (regions.Find(request.RegionId) is not { } info)
+        {
+            call.FailNoRegion(request.RegionId);
+            return;
+        }
+
+        if (WhyCannotReplace(info.Region, request.StoreIds) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+            return;
+        }
+
+        health.SetChosen(info.Region.Id, info.Region.Peers.Where(p => request.StoreIds.Contains(p.StoreId)));
+        BeginRepair(info, call);
+    }
+
+    private string? WhyCannotReplace(Protocol.Metapb.Region region, IReadOnlyList<ulong> storeIds)
+    {
+        if (storeIds.Count == 0)
+            return "name the stores whose replicas are to be replaced";
+        if (storeIds.Except(region.Peers.Select(p => p.StoreId)).ToList() is [var stranger, ..])
+            return $"region {region.Id} has no replica on store {stranger}";
+        return region.Peers.Any(p => RegionTable.Votes(p) && !storeIds.Contains(p.StoreId) && !health.IsDamaged(p))
+            ? null
+            : $"region {region.Id} would have no good voter left from which to copy the new replicas";
+    }
+
+    /// <summary>Describes damaged stores, unfit replicas and findings, each with its remedy.</summary>
+    public IEnumerable<string> Warnings(TimeSpan now)
+    {
+        foreach (var store in stores.All.Where(s => !StoreTable.IsGone(s)))
+        {
+            if (stores.StatsOf(store.Id) is { Damage: { Length: > 0 } damage })
+            {
+                yield return $"store {store.Id} at {store.Address} has a damaged file and must be replaced "
+                    + $"(\"Replace a damaged store\" in docs/operating/operations.md): {damage}";
+            }
+        }
+
+        var suspects = health.Suspects.Select(regions.Find).OfType<RegionInfo>()
+            .OrderBy(info => health.FindingOf(info.Region.Id)?.Verdict != Verdict.Different).ToList();
+        foreach (var warning in suspects.Take(MaxWarnings).SelectMany(info => WarningsOf(info, now)))
+            yield return warning;
+        if (suspects.Count > MaxWarnings)
+            yield return $"{suspects.Count - MaxWarnings} more regions have different or damaged replicas: AdminApi.CheckRegionsAsync()";
+    }
+
+    private IEnumerable<string> WarningsOf(RegionInfo info, TimeSpan now)
+    {
+        var (id, unfit) = (info.Region.Id, health.UnfitOf(info.Region));
+        if (health.FindingOf(id) is { } finding && (finding.Verdict == Verdict.Different || unfit.Count == 0))
+            yield return $"region {id}: {ReplicaHealth.Describe(finding)}{(unfit.Count == 0 ? $". {Remedy(id, finding)}" : "")}";
+        foreach (var peer in unfit)
+        {
+            yield return $"region {id}: PD replaces its {(health.IsDamaged(peer) ? "damaged " : "")}replica on store {peer.StoreId}"
+                + (controller.WhyRepairWaits(info, now) is { Length: > 0 } why ? $", but has to wait. {why}" : "");
+        }
+    }
+
+    /// <summary>Returns what an administrator can do about a finding.</summary>
+    public static string Remedy(ulong regionId, RegionVerification finding) => finding.Verdict == Verdict.Different
+        ? $"Look at them with AdminApi.VerifyRegionAsync({regionId}), "
+            + $"then replace the wrong ones with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])"
+        : "PD replaces it if a file is damaged. Otherwise check the disk, "
+            + $"or replace it with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])";
+}

@@ -1,0 +1,70 @@
+using System.Text;
+using System.Text.RegularExpressions;
+using RocksDbSharp;
+using TiKvActors.Storage.Engines;
+
+namespace TiKvActors.Storage.Data;
+
+/// <summary>
+/// Remembers that a table file of the data engine is damaged, in the file <c>DAMAGED</c> beside it. RocksDB cannot drop such a file, and
+/// refuses all writes once a compaction has read the damage. So an engine with this record doesn't compact. Thread-safe.
+/// </summary>
+internal sealed partial class DamageRecord
+{
+    public const string FileName = "DAMAGED";
+
+    private readonly string _directory;
+    private readonly Lock _gate = new();
+    private readonly TaskCompletionSource<string> _found = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Reads the record of a closed engine. It no longer counts if the table file that it names is gone.</summary>
+    public DamageRecord(string directory)
+    {
+        _directory = directory;
+        if (!File.Exists(RecordPath))
+            return;
+        var damage = File.ReadAllText(RecordPath).TrimEnd();
+        ExistedAtOpen = File.Exists(Path.Combine(directory, TableName().Match(damage).Value));
+        if (ExistedAtOpen)
+            _found.SetResult(damage);
+        else
+            File.Delete(RecordPath);
+    }
+
+    /// <summary>Completes with RocksDB's description of the first damage.</summary>
+    public Task<string> Found => _found.Task;
+
+    public bool ExistedAtOpen { get; }
+
+    private string RecordPath => Path.Combine(_directory, FileName);
+
+    /// <summary>Returns whether the error says that one of the engine's table files is damaged.</summary>
+    public bool IsAboutTable(RocksDbException error) =>
+        error.Message.StartsWith("Corruption", StringComparison.Ordinal) && TableName().Match(error.Message) is { Success: true } table
+        && error.Message.Contains(Path.Combine(_directory, table.Value), StringComparison.Ordinal);
+
+    /// <summary>Records the damage, unless some is known already. Blocks on the disk.</summary>
+    /// <param name="stopCompactions">Called for the first damage.</param>
+    public void Add(RocksDbException damage, Action stopCompactions)
+    {
+        lock (_gate)
+        {
+            if (Found.IsCompleted)
+                return;
+            try
+            {
+                DurableFile.Write(RecordPath, Encoding.UTF8.GetBytes(damage.Message + "\n"));
+                stopCompactions();
+                _found.SetResult(damage.Message);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException or RocksDbException)
+            {
+                // The caller is about to throw the damage, which this error must not replace.
+                _found.SetResult($"{damage.Message} (and the compactions may go on: {e.Message})");
+            }
+        }
+    }
+
+    [GeneratedRegex(@"\d+\.sst")]
+    private static partial Regex TableName();
+}
