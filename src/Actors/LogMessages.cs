@@ -105,7 +105,7 @@ internal static class LogMessages
 
     public static void TableDamaged(this ILoggingAdapter log, string directory, string damage) => log.Error(
         "TKA150 A table file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "
-            + "(\"Replace a damaged store\" in docs/operating/operations.md): {Damage}",
+            + "(docs/operating/operations.md#replace-a-damaged-store): {Damage}",
         directory, damage);
 
     public static void ReplicaDamaged(this ILoggingAdapter log, ulong regionId, ulong peerId, string damage) => log.Error(

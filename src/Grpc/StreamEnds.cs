@@ -36,6 +36,8 @@ internal sealed class StreamEnds(CancellationToken stopping)
     private async Task<T> RunAsync<T>(ServerCallContext context, Func<ServerCallContext, Task<T>> handler)
     {
         using var end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, stopping);
+        // GetHttpContext looks under this key if the call is not the package's own.
+        context.UserState["__HttpContext"] = context.GetHttpContext();
         try
         {
             return await handler(new Call(context, end.Token));

@@ -135,7 +135,7 @@ internal sealed class PdState
         var queries = new RegionQueries(Regions);
         var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
         var explainer = new RegionExplainer(views, inspector, rules, _controller, merges, _schedulers);
-        On<RegionHeartbeatRequest, RegionHeartbeatResponse>(Needs.ClusterId, _tracker.Heartbeat);
+        On<RegionHeartbeatRequest, RegionHeartbeatResponse>(Needs.Bootstrap, _tracker.Heartbeat);
         On<RegionHeartbeatsRequest, RegionHeartbeatsResponse>(Needs.ClusterId, _tracker.ShortHeartbeats);
         On<AskBatchSplitRequest, AskBatchSplitResponse>(Needs.Bootstrap, _tracker.AskSplit);
         On<ReportBatchSplitRequest, ReportBatchSplitResponse>(Needs.Bootstrap, _tracker.ReportSplit);

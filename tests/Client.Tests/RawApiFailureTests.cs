@@ -288,7 +288,7 @@ public class RawApiFailureTests
         _cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(
             FakeCluster.Failed(request, RegionErrors.DiskFull(2, "the disk of /data has 3 MiB left")));
         var e = await Assert.ThrowsAsync<DiskFullException>(() => client.PutAsync(K, K));
-        Assert.Contains("disk full on store 2: the disk of /data has 3 MiB left): free space on that store's disk", e.Message);
+        Assert.Contains("disk full on store 2: the disk of /data has 3 MiB left): delete keys, free space on that store's disk", e.Message);
     }
 
     [Fact]

@@ -118,7 +118,7 @@ internal sealed class RandomRequests(Random random, RegionTable regions)
         FieldType.String => Pick(_texts),
         FieldType.Bool => true,
         FieldType.UInt64 when field.Name.Contains("region") && regions.Count > 0 && !OneIn(8) => KnownRegion().Id,
-        FieldType.UInt64 => Number(),
+        FieldType.UInt64 or FieldType.Fixed64 => Number(),
         FieldType.UInt32 => (uint)Number(),
         FieldType.Int64 => (long)Number(),
         FieldType.Int32 => (int)Number(),

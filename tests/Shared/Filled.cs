@@ -40,7 +40,7 @@ internal static class Filled
         FieldType.String => Convert.ToHexString(Bytes(random)),
         FieldType.Bool => true,
         FieldType.UInt32 => (uint)random.Next(1, int.MaxValue),
-        FieldType.UInt64 => (ulong)random.NextInt64(1, long.MaxValue),
+        FieldType.UInt64 or FieldType.Fixed64 => (ulong)random.NextInt64(1, long.MaxValue),
         FieldType.Int32 => random.Next(int.MinValue, 0),
         FieldType.Int64 => random.NextInt64(long.MinValue, 0),
         FieldType.Double => random.NextDouble() + 1,

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
@@ -80,6 +81,7 @@ public sealed class DamagedTableTests : IDisposable
     {
         for (var i = 0; i < ManyFiles; i++)
             AddFile();
+        Assert.Throws<StorageException>(() => Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
         Data.Db.CompactRange((byte[]?)null, null);
         AddFile();
         Assert.Equal("0", Data.GetProperty("rocksdb.num-running-compactions"));

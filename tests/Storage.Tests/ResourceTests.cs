@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Akka.Configuration;
 using RocksDbSharp;
 using TiKvActors.Persistence.RocksDb;
@@ -104,7 +105,8 @@ public sealed class ResourceTests
     [Fact]
     public void Lack_of_descriptors_is_named_and_is_no_damage()
     {
-        var cause = new RocksDbException("IO error: While open a file for appending: /data/000012.log: Too many open files");
+        var cause = new RocksDbException(
+            Marshal.StringToHGlobalAnsi("IO error: While open a file for appending: /data/000012.log: Too many open files"));
         var failure = Assert.Throws<StorageException>(() => DiskErrors.TranslateErrors<int>("/data", () => throw cause));
         Assert.Contains("ulimit -n", failure.Message);
         Assert.False(DiskErrors.IsDamage(failure));

@@ -33,7 +33,7 @@ internal sealed class ClusterFormation
     private IReadOnlyList<string> _voters;
     private readonly Dictionary<string, MembershipResponse> _answers = [];
 
-    /// <summary>For each voter, when the latest series of refused connections began, and when its last one was refused.</summary>
+    /// <summary>The times of the first and the last of each voter's latest series of refused connections.</summary>
     private readonly Dictionary<string, (TimeSpan First, TimeSpan Last)> _refusals = [];
 
     private ClusterView _view = ClusterView.None;

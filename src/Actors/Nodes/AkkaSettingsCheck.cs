@@ -1,6 +1,5 @@
 using Akka.Actor;
 using Akka.Configuration;
-using Akka.Dispatch;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
@@ -21,13 +20,6 @@ internal static class AkkaSettingsCheck
     {
         CheckSerializer(system);
         CheckEventAdapters(system.Settings.Config);
-        if (system.Mailboxes.Lookup(Mailboxes.DefaultMailboxId) is BoundedMailbox or BoundedDequeBasedMailbox)
-        {
-            throw new ConfigurationException(
-                "akka.actor.default-mailbox.mailbox-type must not be bounded: a full mailbox would drop committed writes on their way to "
-                    + "the disk. Give the application's actors a mailbox of their own");
-        }
-
         if (system.Settings.Config.GetByteSize(FrameSize, null) is { } frame && frame < settings.Peer.Raft.MaxEntryBytes)
         {
             throw new ConfigurationException(

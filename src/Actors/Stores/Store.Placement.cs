@@ -153,7 +153,7 @@ internal sealed partial class Store
             RegionCount = (uint)_peers.Count,
             Capacity = (ulong)disk.Capacity,
             Available = (ulong)disk.Available,
-            UsedSize = (ulong)engines.FileBytes,
+            UsedSize = (ulong)engines.UsedBytes,
             StartTime = (uint)_startedAt,
             BytesWritten = (ulong)since.WrittenBytes,
             KeysWritten = (ulong)since.WrittenRows,

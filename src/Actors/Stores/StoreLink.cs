@@ -63,7 +63,8 @@ internal sealed class StoreLink : UntypedActor
 
     /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
     /// <param name="queues">Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.</param>
-    public static Props Props(StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues) =>
+    public static Props Props(
+        StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues) =>
         Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues));
 
     protected override void OnReceive(object message)

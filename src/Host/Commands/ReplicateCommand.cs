@@ -40,7 +40,7 @@ internal static class ReplicateCommand
     /// <param name="patience">How long to wait for the next sign of progress.</param>
     private static async Task WaitAsync(AdminApi admin, Output output, TimeSpan patience, CancellationToken cancellation)
     {
-        var (told, progress) = ("", new Progress(patience, TimeProvider.System));
+        var (told, progress) = ("", new StallWatch(patience, TimeProvider.System));
         while (true)
         {
             var now = await admin.GetReplicationAsync(cancellation);

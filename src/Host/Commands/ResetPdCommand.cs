@@ -92,7 +92,8 @@ internal static class ResetPdCommand
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"nothing was changed: nodes still run at {Text(running)}, so PD has a majority{(reset.HasState ? " with this node" : "")}. "
+                $"nothing was changed: nodes still run at {Text(running)}, "
+                + $"so PD has a majority{(reset.HasState ? " with this node" : "")}. "
                     + "Start this node, and replace lost members with './tkv ctl member replace'. If those are new nodes, stop them first");
         }
     }

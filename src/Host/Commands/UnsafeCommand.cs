@@ -96,7 +96,7 @@ internal static class UnsafeCommand
 
         private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)
         {
-            var (told, progress) = ("", new Progress(patience, TimeProvider.System));
+            var (told, progress) = ("", new StallWatch(patience, TimeProvider.System));
             while (true)
             {
                 var now = await admin.RecoverRegionsAsync(storeIds, isConfirmed, fills, cancellation);

@@ -4,6 +4,7 @@ using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
+using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Host.Playground;

@@ -118,7 +118,8 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     /// <summary>Returns the leader of a reported region, or of the region into which it has merged since; null if none is known.</summary>
     private Peer? LeaderOf(Region reported) =>
         regions.Find(reported.Id) is { } known ? known.Leader
-        : regions.FindByKey(reported.StartKey) is { } other && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version ? other.Leader
+        : regions.FindByKey(reported.StartKey) is { } other && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version
+            ? other.Leader
         : null;
 
     private static bool HasPeerOn(Region region, ulong storeId) => region.Peers.Any(p => p.StoreId == storeId);

@@ -45,7 +45,7 @@ internal sealed class StoreRegistry(
             return;
         }
 
-        if (store.Address.LastIndexOf(':') < 1)
+        if (NetworkAddress.Split(store.Address) is null)
         {
             call.Fail(ErrorType.InvalidValue, $"the address of store {store.Id} must be HOST:PORT, not \"{store.Address}\"");
             return;

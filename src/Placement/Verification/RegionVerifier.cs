@@ -34,7 +34,7 @@ internal sealed class RegionVerifier(
 
         public ulong ExpiredAt => expiredAt;
 
-        public TimeSpan Began => began;
+        public TimeSpan Began { get; } = began;
 
         public TimeSpan AskAt { get; set; } = began;
 

@@ -72,7 +72,7 @@ internal sealed class ReplicaReplacement(StoreTable stores, RegionTable regions,
             if (stores.StatsOf(store.Id) is { Damage: { Length: > 0 } damage })
             {
                 yield return $"store {store.Id} at {store.Address} has a damaged file and must be replaced "
-                    + $"(\"Replace a damaged store\" in docs/operating/operations.md): {damage}";
+                    + $"(docs/operating/operations.md#replace-a-damaged-store): {damage}";
             }
         }
 

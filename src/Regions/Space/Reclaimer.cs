@@ -60,7 +60,7 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         var due = _plan.Sections.ToLookup(section => section.UrgencyAt(Space.Expiry.Before, isFull));
         foreach (var section in due[Urgency.Removed])
             yield return new(UrgentPause, () => Survey(section));
-        foreach (var piece in _plan.FindPieces(engines.Data.Files.TableBytes, isFull))
+        foreach (var piece in engines.Data.Damage is null ? _plan.FindPieces(engines.Data.Files.TableBytes, isFull) : [])
         {
             if (piece.TrueForAll(s => s.RetryRound <= _round && (s.Survey!.GarbageBytes <= 0 || !Space.HasSnapshotBefore(s.Sequence))))
                 yield return new(UrgentPause, () => Compact(piece));

@@ -26,13 +26,16 @@ internal sealed partial class DamageRecord
         var damage = File.ReadAllText(RecordPath).TrimEnd();
         ExistedAtOpen = File.Exists(Path.Combine(directory, TableName().Match(damage).Value));
         if (ExistedAtOpen)
-            _found.SetResult(damage);
+            Announce(damage);
         else
             File.Delete(RecordPath);
     }
 
     /// <summary>Completes with RocksDB's description of the first damage.</summary>
     public Task<string> Found => _found.Task;
+
+    /// <summary>The result of <see cref="Found"/>; null while no damage is known.</summary>
+    public string? Description { get; private set; }
 
     public bool ExistedAtOpen { get; }
 
@@ -55,14 +58,20 @@ internal sealed partial class DamageRecord
             {
                 DurableFile.Write(RecordPath, Encoding.UTF8.GetBytes(damage.Message + "\n"));
                 stopCompactions();
-                _found.SetResult(damage.Message);
+                Announce(damage.Message);
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException or RocksDbException)
             {
                 // The caller is about to throw the damage, which this error must not replace.
-                _found.SetResult($"{damage.Message} (and the compactions may go on: {e.Message})");
+                Announce($"{damage.Message} (and the compactions may go on: {e.Message})");
             }
         }
+    }
+
+    private void Announce(string damage)
+    {
+        Description = damage;
+        _found.SetResult(damage);
     }
 
     [GeneratedRegex(@"\d+\.sst")]

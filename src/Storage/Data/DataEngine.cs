@@ -86,7 +86,7 @@ public sealed partial class DataEngine : IDataEngine
     public Task<string> Damaged => _damage.Found;
 
     /// <summary>The result of <see cref="Damaged"/>; null while no damage is known.</summary>
-    public string? Damage => _damage.Found.IsCompleted ? _damage.Found.Result : null;
+    public string? Damage => _damage.Description;
 
     /// <summary>The number of batches written since the engine was opened.</summary>
     public long Writes => Volatile.Read(ref _writes);

@@ -98,12 +98,12 @@ public sealed class DataSpace
     /// <summary>Compacts the rows of regions in a range.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
     public bool Compact(ByteString start, ByteString end, Func<bool> mustStop) => ColumnFamilies.OfData.All(family =>
-        _engine.Files.Compact(_engine.Handle(family), Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop));
+        Compact(family, Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop));
 
     /// <summary>Compacts everything else: the states of the regions, and the rows of the meta group.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
     public bool CompactLocal(Func<bool> mustStop) => ((ColumnFamily[])[ColumnFamily.Raft, ColumnFamily.Default]).All(family =>
-        _engine.Files.Compact(_engine.Handle(family), Keys.LocalStart, Keys.LocalEnd, mustStop));
+        Compact(family, Keys.LocalStart, Keys.LocalEnd, mustStop));
 
     /// <summary>Returns a range with its size. Call it before the deletion: RocksDB may remove the rows at any time afterwards.</summary>
     internal DeletedRange Measure(ColumnFamily family, ByteString start, ByteString end) =>
@@ -118,6 +118,10 @@ public sealed class DataSpace
             _deleted.Add(range);
         }
     }
+
+    private bool Compact(ColumnFamily family, byte[] start, byte[] end, Func<bool> mustStop) => _engine.Damage is { } damage
+        ? throw new StorageException($"the store compacts no more, because it has a damaged file and must be replaced: {damage}")
+        : _engine.Files.Compact(_engine.Handle(family), start, end, mustStop);
 
     private long SizeOf(ColumnFamily family, ByteString start, ByteString end, SizeApproximationFlags include) =>
         _engine.Files.SizeOf(_engine.Handle(family), Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), include);

@@ -89,7 +89,8 @@ internal sealed unsafe class ExpiryFilter
     {
         var engineKey = new ReadOnlySpan<byte>(key, (int)keyBytes);
         var prefix = Keys.DataPrefix(ColumnFamily.Default);
-        var isExpired = engineKey.StartsWith(prefix) && rule->Drops(engineKey[prefix.Length..], new ReadOnlySpan<byte>(value, (int)valueBytes));
+        var isExpired = engineKey.StartsWith(prefix)
+            && rule->Drops(engineKey[prefix.Length..], new ReadOnlySpan<byte>(value, (int)valueBytes));
         return isExpired ? (byte)1 : (byte)0;
     }
 

@@ -25,7 +25,8 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>The size of one write buffer.</summary>
     public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, 32 * MiB);
 
-    public int OpenDataFiles => (int)Math.Clamp(Math.Min(TableFiles * 4 / 5, MemoryBytes / 16 / TableIndexBytes), MinOpenFiles, 1024);
+    public int OpenDataFiles =>
+        (int)Math.Clamp(Math.Min(TableFiles - OpenJournalFiles, MemoryBytes / 16 / TableIndexBytes), MinOpenFiles, 1024);
 
     public int OpenJournalFiles => (int)Math.Clamp(TableFiles / 5, MinOpenFiles, 256);
 

@@ -75,8 +75,8 @@ public sealed class StoreEngines : IDisposable
     /// <summary>What this node has seen of other nodes' journals. It survives a restart as of the last <see cref="SaveWitness"/>.</summary>
     public JournalWitness Witness => _witness.Witness;
 
-    /// <summary>The size of both engines' table files, in bytes. Write-ahead logs are not included.</summary>
-    public long FileBytes => Data.Files.TableBytes + Journal.Files.TableBytes;
+    /// <summary>The bytes in both engines' table files and write buffers. The buffers stand for the write-ahead logs.</summary>
+    public long UsedBytes => Data.Files.TableBytes + Data.Files.BufferedBytes + Journal.Files.TableBytes + Journal.Files.BufferedBytes;
 
     /// <summary>A copy of the identity of the store that owns the directory; null until <see cref="SetIdent"/>.</summary>
     public StoreIdent? Ident

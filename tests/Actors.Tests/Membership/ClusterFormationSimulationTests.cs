@@ -57,7 +57,7 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
             isolated += simulation.Causes.GetValueOrDefault(RestartCause.Isolated);
         }
 
-        Assert.True(isolated > 10, $"only {isolated} nodes had to end a mutual quarantine");
+        Assert.True(isolated > Tier.Count(2, full: 40), $"only {isolated} nodes had to end a mutual quarantine");
     }
 
     /// <summary>

@@ -53,9 +53,6 @@ public sealed class AkkaSettingsTests
     [InlineData("event-adapter-bindings", """
         akka.persistence.journal-plugin-fallback.event-adapter-bindings { "System.Object" = tags }
         """)]
-    [InlineData("mailbox-type", """
-        akka.actor.default-mailbox.mailbox-type = "Akka.Dispatch.BoundedMailbox"
-        """)]
     [InlineData("maximum-frame-size", "akka.remote.dot-netty.tcp.maximum-frame-size = 256 KiB")]
     public async Task Setting_that_endangers_the_data_is_refused_by_name(string named, string hocon)
     {

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using TiKvActors.Host.Commands;
+using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Host.Tests.Networks;
 

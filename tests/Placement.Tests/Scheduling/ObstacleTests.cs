@@ -233,7 +233,8 @@ public sealed class ObstacleTests
     }
 
     private static void Add(SimulatedCluster cluster, string scheduler, ulong storeId = 0) => Assert.Null(
-        Refusal<ChangeSchedulerResponse>(cluster, new ChangeSchedulerRequest { Scheduler = new() { Name = scheduler, StoreId = storeId } }));
+        Refusal<ChangeSchedulerResponse>(
+            cluster, new ChangeSchedulerRequest { Scheduler = new() { Name = scheduler, StoreId = storeId } }));
 
     private static string? Remove(SimulatedCluster cluster, ulong storeId) =>
         Refusal<RemoveStoreResponse>(cluster, new RemoveStoreRequest { StoreId = storeId });

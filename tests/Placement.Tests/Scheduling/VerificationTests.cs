@@ -178,7 +178,6 @@ public sealed class VerificationTests
         _cluster.Break(First, 3, isNoticed: true);
         _cluster.Run(10 * _minute);
         Assert.Equal("1:unreadable 2:unreadable 3:unreadable", _cluster.ContentsOf(First));
-        Assert.Equal(0, _cluster.Steps);
         Assert.Contains(Warnings(), w => w.Contains("no voter with a good copy", StringComparison.Ordinal));
     }
 

@@ -18,7 +18,7 @@ public sealed class StepAsideTests
             cluster.Run();
         }
 
-        Assert.All(leaders.Chunk(3), round => Assert.Equal([1ul, 2, 3], round.Order()));
+        Assert.All(leaders.Chunk(3), round => Assert.Equal([1ul, 2, 3], round.Order().ToList()));
     }
 
     [Fact]

@@ -46,7 +46,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
 
     void IReclaimerHost.Counted(ulong regionId, ulong version, RangeSize size) => _sizes[regionId] = size;
 
-    public void Compacted(string what, long bytesBefore, long bytesAfter) => _compactions++;
+    void IReclaimerHost.Compacted(string what, long bytesBefore, long bytesAfter) => _compactions++;
 
     public void Dispose()
     {
@@ -84,10 +84,10 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     [Fact]
     public void Few_deletions_count_if_their_rows_are_large()
     {
-        Put(0, 3, bytes: 1 << 20);
-        Put(3, 5_000, bytes: 10);
+        Put(0, 5, bytes: 1 << 20);
+        Put(5, 5_000, bytes: 10);
         RunRounds();
-        Delete([0, 1, 2]);
+        Delete(Enumerable.Range(0, 5));
         RunRounds();
         Assert.InRange(DiskBytes, 0, Little);
     }

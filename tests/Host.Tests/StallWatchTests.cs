@@ -3,7 +3,7 @@ using TiKvActors.Host.Commands;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests when <c>ctl unsafe recover</c> and <c>ctl region replicate</c> stop waiting.</summary>
-public sealed class ProgressTests
+public sealed class StallWatchTests
 {
     [Fact]
     public void Numbers_that_go_up_and_down_are_no_progress() =>
@@ -17,7 +17,7 @@ public sealed class ProgressTests
     private static int FirstStalled(params long[][] states)
     {
         var clock = new Clock();
-        var progress = new Progress(TimeSpan.FromSeconds(3), clock);
+        var progress = new StallWatch(TimeSpan.FromSeconds(3), clock);
         return Array.FindIndex(states, state =>
         {
             clock.Seconds++;

@@ -5,7 +5,7 @@ namespace TiKvActors.Host.Commands;
 /// split and merge, are no progress.
 /// </summary>
 /// <param name="patience">How long to wait for the next progress.</param>
-internal sealed class Progress(TimeSpan patience, TimeProvider time)
+internal sealed class StallWatch(TimeSpan patience, TimeProvider time)
 {
     /// <summary>The states so far that no other state has beaten.</summary>
     private readonly List<long[]> _best = [];
