@@ -71,6 +71,12 @@ internal sealed class MetaAdmission
     public bool IsSupersededBy(MetaGroupSuperseded notice, ulong clusterId) =>
         clusterId != 0 && notice.ClusterId == clusterId && notice.GroupId != GroupIdOf(Membership) && _self < notice.FounderId;
 
+    /// <summary>
+    /// Returns whether this member and the sender of a notice were each made the only member. The one with the lower id gives way.
+    /// </summary>
+    public bool GivesWayTo(MetaGroupSuperseded notice) => notice.GroupId == GroupIdOf(Membership) && _self < notice.FounderId
+        && Membership.Superseded.Any(m => m.Id == notice.FounderId);
+
     private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
 
     /// <summary>Returns the hellos for all members that haven't recorded this directory's token. They have to be sent repeatedly.</summary>

@@ -33,7 +33,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await cluster.Launch(0).ReadyAsync();
         Assert.Equal("acknowledged", await cluster.RunAsync("raw", "get", "key"));
         await SucceedsAsync(cluster, "ctl", "store", "remove", $"{stores[2]}", "--force");
-        cluster.Launch(3, seeds: $"1@{cluster.AddressOf(0)},2@{cluster.AddressOf(1)},4@{cluster.AddressOf(3)}");
+        await cluster.LaunchMemberAsync(3, $"1@{cluster.AddressOf(0)},2@{cluster.AddressOf(1)},4@{cluster.AddressOf(3)}");
         await cluster.RunAsync("ctl", "member", "replace", "3", "4", cluster.AddressOf(3));
         await HasReplicasAsync(cluster, 3, stores[2]);
     }
@@ -54,6 +54,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         Directory.Move(_root.File("backup"), DirectoryOf(2));
         cluster.Launch(0);
         await AssertEndsAsync(cluster.Launch(2), "lacks writes that it has acknowledged");
+        Assert.DoesNotContain("StaleDirectoryException", cluster[2].Output);
         await StopAsync(cluster, 0);
         await AssertEndsAsync(cluster.Launch(2), "lacks writes that it has acknowledged");
 
@@ -97,13 +98,32 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
 
         foreach (var node in new[] { 3, 4 })
         {
-            cluster.Launch(node, seeds: $"3@{cluster.AddressOf(2)},{node + 1}@{cluster.AddressOf(node)}");
+            await cluster.LaunchMemberAsync(node, $"3@{cluster.AddressOf(2)},{node + 1}@{cluster.AddressOf(node)}");
             await cluster.RunAsync("ctl", "member", "add", $"{node + 1}", cluster.AddressOf(node));
         }
 
         await HasReplicasAsync(cluster, 3, stores[0], stores[1]);
         await cluster[2].KillAsync();
         await AssertIntactAsync($"{cluster.PdOf(3)},{cluster.PdOf(4)}", before);
+    }
+
+    [Fact]
+    public async Task One_PD_goes_on_if_two_survivors_were_reset()
+    {
+        await using var cluster = NewCluster(3);
+        await cluster.StartAsync(0, 1, 2);
+        var before = await FillAsync(cluster.Endpoints);
+        await StopAsync(cluster, 0);
+        await StopAsync(cluster, 1, 2);
+        foreach (var node in new[] { 1, 2 })
+            await cluster.RunAsync("ctl", "unsafe", "reset-pd", "--data", DirectoryOf(node), "--yes");
+
+        cluster.Launch(2);
+        await AssertEndsAsync(cluster.Launch(1), "PD was reset both on this node and on member 3");
+        foreach (var file in new[] { "meta", "members" })
+            File.Delete(Path.Combine(DirectoryOf(1), file));
+        await Task.WhenAll(cluster.Launch(1, "--role store", $"3@{cluster.AddressOf(2)}").ReadyAsync(), cluster[2].ReadyAsync());
+        await AssertIntactAsync(cluster.PdOf(2), before);
     }
 
     [Fact]

@@ -121,7 +121,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         await Eventually.TrueAsync(() => SucceedsAsync("ctl", "store", "remove", $"{store}", "--force"), "PD removes the store");
         var member = (await tikv.Admin.ListMembersAsync()).Single(m => m.Address == cluster.AddressOf(2)).Id;
         var seeds = (await tikv.Admin.ListMembersAsync()).Select(m => $"{(m.Id == member ? 4 : m.Id)}@{m.Address}");
-        var replacement = cluster.Launch(2, seeds: string.Join(',', seeds));
+        var replacement = await cluster.LaunchMemberAsync(2, string.Join(',', seeds));
         await cluster.RunAsync("ctl", "member", "replace", $"{member}", "4", cluster.AddressOf(2));
         await replacement.ReadyAsync();
         await Eventually.TrueAsync(() => SucceedsAsync("ctl", "region", "check"), "the new store has its replicas");

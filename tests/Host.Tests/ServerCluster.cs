@@ -75,6 +75,14 @@ internal sealed class ServerCluster : IAsyncDisposable
             Environment(node), _network?.On(node + 1));
     }
 
+    /// <summary>Launches a new PD node, and waits until it has asked the meta group to be added.</summary>
+    public async Task<TkvProcess> LaunchMemberAsync(int node, string seeds)
+    {
+        var process = Launch(node, seeds: seeds);
+        await Eventually.TrueAsync(() => process.Output.Contains("TKA421", StringComparison.Ordinal), () => process.Output);
+        return process;
+    }
+
     /// <returns>A task that completes when all these nodes are ready.</returns>
     public Task StartAsync(params int[] nodes) => Task.WhenAll(nodes.Select(n => Launch(n).ReadyAsync()));
 

@@ -65,6 +65,22 @@ public sealed class LostWritesTests : IDisposable
         }
     }
 
+    /// <summary>The last record adds a table file with the states of regions. The watermark is in another column family.</summary>
+    [Fact]
+    public async Task Truncated_manifest_is_noticed_and_can_be_put_back()
+    {
+        await WriteAsync();
+        _store.Engines.Data.Files.Flush();
+        _store.Engines.SaveEvidence();
+        _store.Close();
+        var manifest = Directory.GetFiles(Path.Combine(_store.Directory, "data"), "MANIFEST-*").Single();
+        var whole = await File.ReadAllBytesAsync(manifest);
+        await File.WriteAllBytesAsync(manifest, whole[..^20]);
+        AssertRefused(_store, "data");
+        await File.WriteAllBytesAsync(manifest, whole);
+        AssertComplete(_store);
+    }
+
     [Theory]
     [InlineData("raft")]
     [InlineData("data")]
@@ -146,7 +162,7 @@ public sealed class LostWritesTests : IDisposable
         _store.CopyTo(_copy);
         await WriteAsync();
         Assert.True(Exchange(witness, _store));
-        witness.Engines.SaveWitness();
+        witness.Engines.SaveEvidence();
         witness.Reopen();
         _store.Reopen();
         var report = witness.Engines.Witness.ReportFor("store");
@@ -164,12 +180,20 @@ public sealed class LostWritesTests : IDisposable
     {
         using var witness = new TestStore();
         Assert.True(Exchange(witness, _store));
-        witness.Engines.SaveWitness();
+        witness.Engines.SaveEvidence();
         var file = Path.Combine(witness.Directory, "witness");
         var bytes = File.ReadAllBytes(file);
         bytes[^1] ^= 0x40;
         File.WriteAllBytes(file, bytes);
         Assert.Null(witness.Reopen().Witness.ReportFor("store").Seen);
+    }
+
+    [Fact]
+    public void Emptied_membership_file_is_named()
+    {
+        var file = Path.Combine(_store.Directory, "meta");
+        File.WriteAllBytes(file, []);
+        Assert.StartsWith($"corruption in {file}: ", Assert.Throws<CorruptionException>(() => _store.Reopen().MetaMembership).Message);
     }
 
     [Fact]

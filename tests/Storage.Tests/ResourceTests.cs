@@ -78,6 +78,8 @@ public sealed class ResourceTests
         var (time, live, garbage, collections) = (new Clock(), 100L, 800L, 0);
         var watch = new HeapWatch(1000, () => live + garbage, () => (garbage, collections) = (0, collections + 1), time);
         Assert.False(watch.IsNearlyFull());
+        (garbage, time.Milliseconds) = (800, 500);
+        Assert.False(watch.IsNearlyFull());
         Assert.Equal(1, collections);
 
         (live, time.Milliseconds) = (900, 2000);

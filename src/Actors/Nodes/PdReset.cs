@@ -105,6 +105,9 @@ public sealed class PdReset
         // From here until the last write, a member is damaged and doesn't vote: its journal is empty although it has applied entries.
         if (_engines.MetaMembership is { } membership)
             await _engines.Journal.PurgeAsync(PeerShell.PersistenceIdOf(MetaRegion.Id, membership.MemberId)).ConfigureAwait(false);
+        // This comes first, because a repeated run no longer finds the others in the group.
+        if (HasState && _engines.MetaMembership is { } own)
+            _engines.SetMetaMembership(new MetaMembership(own) { Superseded = { Others.Except(own.Superseded) } });
         WriteGroup(reset);
         if (!HasState)
             _engines.SetMetaMembership(NewMembership());

@@ -310,7 +310,7 @@ public sealed class TikvExtension : IExtension
             Snapshots.CloseAll();
             // The disk of a failed engine may hang.
             if (!_open.Journal.Failed.IsCompleted && !_open.Data.Failed.IsCompleted)
-                TrySave(_open.SaveWitness);
+                TrySave(_open.SaveEvidence);
             close(_open);
             _open = null;
         }

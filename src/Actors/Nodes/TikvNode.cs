@@ -45,13 +45,27 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         public static readonly OpenNow Instance = new();
     }
 
-    private sealed class SaveWitness
+    /// <summary>Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.</summary>
+    private sealed class StopOnFailure(Action<Exception> note) : OneForOneStrategy(e =>
     {
-        public static readonly SaveWitness Instance = new();
+        note(e);
+        return Directive.Stop;
+    })
+    {
+        protected override void LogFailure(IActorContext context, IActorRef child, Exception cause, Directive directive)
+        {
+            if (cause is not StorageException)
+                base.LogFailure(context, child, cause, directive);
+        }
     }
 
-    /// <summary>How much of what it has seen of other nodes' journals a node forgets if it crashes.</summary>
-    private static readonly TimeSpan _witnessInterval = TimeSpan.FromSeconds(3);
+    private sealed class SaveEvidence
+    {
+        public static readonly SaveEvidence Instance = new();
+    }
+
+    /// <summary>How much of the evidence for its own and other nodes' writes a node forgets if it crashes.</summary>
+    private static readonly TimeSpan _evidenceInterval = TimeSpan.FromSeconds(3);
 
     private readonly TikvSettings _settings;
     private readonly TikvExtension _extension;
@@ -76,11 +90,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     public static Props Props(TikvSettings settings, TikvExtension extension, MonotonicClock clock) =>
         Akka.Actor.Props.Create(() => new TikvNode(settings, extension, clock));
 
-    protected override SupervisorStrategy SupervisorStrategy() => new OneForOneStrategy(e =>
-    {
-        _failure = e;
-        return Directive.Stop;
-    });
+    protected override SupervisorStrategy SupervisorStrategy() => new StopOnFailure(e => _failure = e);
 
     protected override void PreStart()
     {
@@ -220,7 +230,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         if (_settings.StoreEnabled)
             Start(Store.Props(_settings, node, _extension.Address, _extension.Clients), "store");
         Start(RequestGateway.Props(_settings, node), "kv");
-        Timers.StartPeriodicTimer("witness", SaveWitness.Instance, _witnessInterval);
+        Timers.StartPeriodicTimer("evidence", SaveEvidence.Instance, _evidenceInterval);
         _extension.Node = node;
         _extension.WhyClosed = null;
         _extension.Engines = opened.Engines;
@@ -253,11 +263,11 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
                 _parts.Remove(terminated.ActorRef);
                 StopParts($"actor {terminated.ActorRef.Path.Name} has stopped{(_failure is null ? "" : $": {_failure.Message}")}");
                 break;
-            case SaveWitness:
+            case SaveEvidence:
                 var (extension, engines) = (_extension, _engines!);
-                _slowWorker.Tell(new SlowWorker.Run("saving the witness", () =>
+                _slowWorker.Tell(new SlowWorker.Run("saving the evidence of writes", () =>
                 {
-                    extension.TrySave(engines.SaveWitness);
+                    extension.TrySave(engines.SaveEvidence);
                     return Done.Instance;
                 }));
                 break;
@@ -276,7 +286,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         _log.EnginesClosing(_settings.DataDirectory, why);
         _extension.WhyClosed = why;
-        Timers.Cancel("witness");
+        Timers.Cancel("evidence");
         _extension.Engines = null;
         _extension.Node = null;
         Become(Stopping);

@@ -45,7 +45,7 @@ internal sealed class NodeState(
     /// <summary>The memory of the responses that are being built or sent.</summary>
     public required MemoryQuota ResponseMemory { get; init; }
 
-    /// <summary>Reports, once, that the store has been removed from the cluster. Called on any thread.</summary>
+    /// <summary>Reports, once, that the node must end, because the cluster goes on without it. Called on any thread.</summary>
     public required Action<string> ReportRemoval { get; init; }
 
     /// <summary>The cluster that the node belongs to; null if the cluster has no meta group.</summary>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using Google.Protobuf;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
@@ -29,7 +30,8 @@ internal static class VerifyCommands
             var named = parsed.GetValue(ids) ?? [];
             foreach (var id in named)
                 await FindAsync(tikv.Admin, id, cancellation);
-            var regions = named.Length > 0 ? named : [.. (await tikv.Admin.ListRegionsAsync(cancellation)).Select(r => r.Region.Id)];
+            var all = named.Length > 0 ? null : (await tikv.Admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
+            var regions = all is null ? named : [.. all.Select(r => r.Id)];
             var verdicts = await VerifyAsync(tikv.Admin, regions, showsEqual: named.Length > 0, output, cancellation);
             if (!output.Json)
                 output.Line(Summary(verdicts));
@@ -37,6 +39,12 @@ internal static class VerifyCommands
             {
                 output.Alert("The replica that differs may be the only right one. "
                     + "Choose which ones go: ./tkv ctl region replace-replica ID STORE (docs/operating/operations.md)");
+            }
+
+            if (all is not null && !CoverAllKeys(all))
+            {
+                output.Alert("Some keys were not verified, because no leader has reported their regions to PD");
+                return ExitCode.Failed;
             }
 
             return verdicts.TrueForAll(v => v == Verdict.Equal) ? ExitCode.Done : ExitCode.Failed;
@@ -66,6 +74,10 @@ internal static class VerifyCommands
         }));
         return command;
     }
+
+    /// <param name="regions">In the order of their keys.</param>
+    private static bool CoverAllKeys(List<Protocol.Metapb.Region> regions) => regions.Count > 0
+        && regions.Select(r => r.StartKey).Append(ByteString.Empty).SequenceEqual(regions.Select(r => r.EndKey).Prepend(ByteString.Empty));
 
     private static async Task FindAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
         _ = await admin.GetRegionAsync(id, cancellation) ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");

@@ -68,7 +68,7 @@ internal static partial class DurableFile
     }
 
     /// <summary>Syncs a file. Calls fsync directly, because FileStream.Flush(flushToDisk: true) doesn't report disk errors.</summary>
-    private static void Sync(FileStream file)
+    public static void Sync(FileStream file)
     {
         file.Flush(flushToDisk: OperatingSystem.IsWindows());
         if (!OperatingSystem.IsWindows() && FSync((int)file.SafeFileHandle.DangerousGetHandle()) != 0)

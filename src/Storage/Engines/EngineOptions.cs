@@ -101,6 +101,7 @@ internal static class EngineOptions
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
         WriteAheadLog.CheckManifest(path);
+        ManifestMark.Check(path);
         Watermark.Check(options, path, familyOptions);
         var descriptors = new RocksDbSharp.ColumnFamilies(familyOptions);
         foreach (var name in families)

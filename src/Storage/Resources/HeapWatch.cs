@@ -49,8 +49,9 @@ public sealed class HeapWatch(long limitBytes, Func<long> usedBytes, Action coll
         if (usedBytes() <= limitBytes * NearlyFull)
             return false;
         var began = time.GetTimestamp();
+        // The size may be mostly garbage, so until the next collection the result of the last one counts.
         if (began < _nextCollection)
-            return true;
+            return _isNearlyFull;
         // Without this, a node that refuses all requests would allocate nothing, and so never get rid of its garbage.
         collect();
         var pause = time.GetElapsedTime(began) * PausesPerCollection;

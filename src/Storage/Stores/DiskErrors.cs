@@ -53,6 +53,8 @@ public static class DiskErrors
         RocksDbException or IOException when FileDescriptors.IsCauseOf(e) => new StorageException(
             $"{place} cannot be opened: too many open files (limit {FileDescriptors.Limit}). {FileDescriptors.Remedy}", e),
         RocksDbException or IOException when IsFull(e) => DiskSpace.Exhausted(place, FreeBytes(place), e),
+        RocksDbException when IsDamage(e) && e.Message.Contains("No such file", StringComparison.Ordinal) =>
+            new CorruptionException(place, $"{e.Message.TrimEnd('.')}. {CorruptionException.RemedyForMissingFiles}", e),
         RocksDbException when IsDamage(e) => new CorruptionException(place, $"{e.Message}. {CorruptionException.Remedy}", e),
         RocksDbException or IOException or UnauthorizedAccessException =>
             new StorageException($"{place} cannot be opened: {e.Message}. {Remedy}", e),

@@ -18,6 +18,7 @@ namespace TiKvActors.Storage.Stores;
 /// data/      the data engine
 /// raft/      the journal
 /// *.mark     for each engine, the number of its last sync (Watermark)
+/// *.manifest for each engine, the durable length of its MANIFEST (ManifestMark)
 /// witness    how far the journals of other nodes have come (WitnessFile)
 /// stale      only in a directory that must not be used again: the reason, as text
 /// staging/   rows of snapshots that are being received
@@ -123,7 +124,9 @@ internal sealed class StoreDirectory : IDisposable
             return null;
         try
         {
-            return MetaMembership.Parser.Parse(File.ReadAllBytes(file));
+            return MetaMembership.Parser.Parse(File.ReadAllBytes(file)) is { MemberId: not 0 } membership
+                ? membership
+                : throw new CorruptionException(file, $"the file names no member. {CorruptionException.RemedyForMissingFiles}");
         }
         catch (InvalidDataException e)
         {

@@ -23,6 +23,7 @@ public sealed class StoreEngines : IDisposable
 
     private readonly StoreDirectory _directory;
     private readonly Lock _identityGate = new();
+    private readonly Lock _evidenceGate = new();
     private readonly WitnessFile _witness;
     private StoreIdentity _identity;
     private bool _disposed;
@@ -72,7 +73,7 @@ public sealed class StoreEngines : IDisposable
 
     public JournalEngine Journal { get; }
 
-    /// <summary>What this node has seen of other nodes' journals. It survives a restart as of the last <see cref="SaveWitness"/>.</summary>
+    /// <summary>What this node has seen of other nodes' journals. A restart finds it as of the last <see cref="SaveEvidence"/>.</summary>
     public JournalWitness Witness => _witness.Witness;
 
     /// <summary>The bytes in both engines' table files and write buffers. The buffers stand for the write-ahead logs.</summary>
@@ -194,9 +195,17 @@ public sealed class StoreEngines : IDisposable
     /// <summary>Stores the membership in the meta group; durable on return.</summary>
     public void SetMetaMembership(MetaMembership membership) => _directory.WriteMeta(membership);
 
-    /// <summary>Stores what <see cref="Witness"/> has seen; durable on return.</summary>
+    /// <summary>Stores what <see cref="Witness"/> has seen, and the lengths of both MANIFESTs; durable on return.</summary>
     /// <exception cref="IOException"/>
-    public void SaveWitness() => _witness.Save();
+    public void SaveEvidence()
+    {
+        lock (_evidenceGate)
+        {
+            _witness.Save();
+            ManifestMark.Raise(_directory.Data);
+            ManifestMark.Raise(_directory.Raft);
+        }
+    }
 
     /// <summary>Makes every later <see cref="Open"/> fail with this exception's message; durable on return.</summary>
     /// <exception cref="IOException"/>

@@ -8,13 +8,12 @@ namespace TiKvActors.Storage.Stores;
 
 /// <summary>
 /// Keeps what a <see cref="JournalWitness"/> has seen across restarts. The file has a checksum, because one wrong bit would make this node
-/// accuse a healthy one. Thread-safe.
+/// accuse a healthy one. Not thread-safe.
 /// </summary>
 internal sealed class WitnessFile
 {
     private const int ChecksumBytes = sizeof(ulong);
 
-    private readonly Lock _gate = new();
     private readonly string _file;
     private WitnessedPositions _saved = new();
 
@@ -35,14 +34,11 @@ internal sealed class WitnessFile
     /// <exception cref="IOException"/>
     public void Save()
     {
-        lock (_gate)
-        {
-            var seen = Witness.ToSaved();
-            if (seen.Equals(_saved))
-                return;
-            var bytes = seen.ToByteArray();
-            DurableFile.Write(_file, [.. XxHash3.Hash(bytes), .. bytes]);
-            _saved = seen;
-        }
+        var seen = Witness.ToSaved();
+        if (seen.Equals(_saved))
+            return;
+        var bytes = seen.ToByteArray();
+        DurableFile.Write(_file, [.. XxHash3.Hash(bytes), .. bytes]);
+        _saved = seen;
     }
 }

@@ -44,6 +44,12 @@ public sealed class VerificationTests
         Assert.StartsWith($"region {First}: its replicas differ: stores 1, 2 against store 3. ", Warnings()[0], StringComparison.Ordinal);
         _cluster.Run(30 * _minute);
         Assert.All(_cluster.RegionIds, id => Assert.Equal("1:0 2:0 3:7", _cluster.ContentsOf(id)));
+
+        // An operator lets the odd replicas lead, to export them. The balancer must not undo that.
+        foreach (var id in _cluster.RegionIds)
+            Succeeds(Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, LeaderStoreId = 3 }));
+        _cluster.Run(5 * _minute);
+        Assert.Equal("3 1 2, 3 1 2, 3 1 2, 3 1 2", _cluster.Regions);
     }
 
     [Fact]
