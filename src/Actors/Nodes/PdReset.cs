@@ -105,7 +105,7 @@ public sealed class PdReset
         // From here until the last write, a member is damaged and doesn't vote: its journal is empty although it has applied entries.
         if (_engines.MetaMembership is { } membership)
             await _engines.Journal.PurgeAsync(PeerShell.PersistenceIdOf(MetaRegion.Id, membership.MemberId)).ConfigureAwait(false);
-        // This comes first, because a repeated run no longer finds the others in the group.
+        // Record the lost members before WriteGroup removes them. If the reset is interrupted and repeated, they are still known.
         if (HasState && _engines.MetaMembership is { } own)
             _engines.SetMetaMembership(new MetaMembership(own) { Superseded = { Others.Except(own.Superseded) } });
         WriteGroup(reset);

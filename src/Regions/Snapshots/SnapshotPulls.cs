@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the region's staging folders
 /// and a new receiver first deletes them. A receiver whose peer has stopped is stopped as well. Until then, pulls by the peer's next
 /// incarnation fail, and the leader offers the snapshot again. Pulls beyond the limit wait in a queue, because a leader offers a refused
-/// snapshot again only after the chunk timeout. Urgent pulls don't wait for the others: they have a limit of the same size to themselves.
+/// snapshot again only after the chunk timeout. An urgent pull waits only if the running urgent pulls alone reach the limit.
 /// Single-threaded, deterministic.
 /// </summary>
 /// <param name="patience">How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.</param>

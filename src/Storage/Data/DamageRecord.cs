@@ -41,7 +41,7 @@ internal sealed partial class DamageRecord
 
     private string RecordPath => Path.Combine(_directory, FileName);
 
-    /// <summary>Returns whether the error says that one of the engine's table files is damaged.</summary>
+    /// <summary>Returns whether RocksDB's error reports corruption in a table file of this engine.</summary>
     public bool IsAboutTable(RocksDbException error) =>
         error.Message.StartsWith("Corruption", StringComparison.Ordinal) && TableName().Match(error.Message) is { Success: true } table
         && error.Message.Contains(Path.Combine(_directory, table.Value), StringComparison.Ordinal);

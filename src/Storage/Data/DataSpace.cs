@@ -19,7 +19,7 @@ public sealed class DataSpace
     /// <summary>The most that a row takes in an uncompressed table file besides its key and value, including filter and index.</summary>
     private const int RowOverheadBytes = 16;
 
-    /// <summary>Beyond this number, deleted ranges that nobody has taken are replaced by one range of all keys.</summary>
+    /// <summary>The most ranges kept for <see cref="TakeDeletedRanges"/>. A full list becomes one range that covers all keys.</summary>
     private const int MaxDeletedRanges = 1 << 15;
 
     private readonly DataEngine _engine;

@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// The bytes that one user, such as a client's call, has taken from a <see cref="MemoryQuota"/>. Disposing the account releases them all,
-/// so none are lost if the user ends before its work does. Thread-safe.
+/// Counts the bytes that one gRPC call, or the gateway, has reserved from a <see cref="MemoryQuota"/>. Disposing the account returns them
+/// to the quota, so a call that ends early leaves nothing reserved. Thread-safe.
 /// </summary>
 public sealed class MemoryAccount(MemoryQuota quota) : IDisposable
 {
