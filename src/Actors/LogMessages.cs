@@ -109,7 +109,7 @@ internal static class LogMessages
         directory, damage);
 
     public static void ReplicaDamaged(this ILoggingAdapter log, ulong regionId, ulong peerId, string damage) => log.Error(
-        "TKA250 Region {RegionId}: peer {PeerId} has met a damaged file and must be replaced: {Damage}", regionId, peerId, damage);
+        "TKA250 Region {RegionId}: peer {PeerId} is damaged and must be replaced: {Damage}", regionId, peerId, damage);
 
     public static void PeerFailed(this ILoggingAdapter log, ulong regionId, ulong peerId, string problem, Exception cause) => log.Error(
         cause, "TKA203 Region {RegionId}: peer {PeerId} stops because {Problem}: {Reason}", regionId, peerId, problem, cause.Message);

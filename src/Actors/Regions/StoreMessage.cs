@@ -29,7 +29,7 @@ internal static class StoreMessage
 
     public sealed record PeerDestroyed(ulong RegionId, ulong PeerId, Region Region);
 
-    /// <summary>Sent by a peer that has met a damaged file.</summary>
+    /// <summary>Sent by a peer that has met a damaged file, or whose log and data contradict each other.</summary>
     public sealed record ReplicaDamaged(ulong RegionId, ulong PeerId, string Damage);
 
     /// <summary>Sent when another region was merged into the sender's, to end its peer on this store.</summary>

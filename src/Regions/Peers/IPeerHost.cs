@@ -160,7 +160,7 @@ internal interface IPeerHost
 
     void PeerDestroyed(Region tombstone);
 
-    /// <summary>Tells the store that this replica has met a damaged file, so that PD replaces it. May be called again.</summary>
+    /// <summary>Tells the store that this replica is damaged, so that PD replaces it. May be called again.</summary>
     void ReportDamage(string damage);
 
     /// <summary>Tells the store that a region was merged into this one, so that its peer on the store ends.</summary>

@@ -147,22 +147,36 @@ internal sealed partial class PeerShell
         _host.RegisterApplier(applier);
     }
 
-    /// <summary>Keeps a damaged peer from taking part: it neither votes nor answers until it is replaced.</summary>
+    /// <summary>Keeps a damaged peer from voting and answering. The store reports it, so that PD replaces it.</summary>
     private void Refuse(string why)
     {
         _host.Events.PeerDamaged(_start.RegionId, _start.Self.Id, why);
+        _host.ReportDamage(why);
         _phase = Phase.Refusing;
     }
 
     private bool Refusing(object message)
     {
-        if (message is not PeerMessage.Submit submit)
-            return true;
-        foreach (var request in submit.Requests)
-            request.Fail(RegionErrors.Other(
-                $"peer {_start.Self.Id} of region {_start.RegionId} is damaged: see the log of store {_host.Config.StoreId}"));
+        switch (message)
+        {
+            case PeerMessage.Submit submit:
+                foreach (var request in submit.Requests)
+                    request.Fail(RegionErrors.Other(
+                        $"peer {_start.Self.Id} of region {_start.RegionId} is damaged: see the log of store {_host.Config.StoreId}"));
+                break;
+            case RaftMessage raft when IsForSuccessor(raft):
+                var (data, seen) = (_host.Engine, _start.State?.Region ?? new Region { Id = _start.RegionId });
+                DestroyData(() => RegionState.TombstoneOf(data, seen, _start.Self), isDurable: false);
+                break;
+        }
+
         return true;
     }
+
+    /// <summary>Returns whether the message is for a newer peer on this store. The region has then removed this one.</summary>
+    private bool IsForSuccessor(RaftMessage message) =>
+        message.ToPeer is { } to && to.StoreId == _start.Self.StoreId && to.Id > _start.Self.Id
+        && message.RegionEpoch?.ConfVer > (_start.State?.Region.RegionEpoch.ConfVer ?? 0);
 
     /// <summary>True if the peer does not take part, because its journal and its data contradict each other.</summary>
     public bool IsDamaged => _phase == Phase.Refusing;

@@ -22,7 +22,7 @@ namespace TiKvActors.Regions.Peers;
 ///       │             └──────► Destroying ──► stopped
 ///       ├──► FinishingInstall ──► Running        (a crash interrupted it)
 ///       ├──► Destroying                          (a crash interrupted it)
-///       └──► Refusing                            (damaged: neither votes nor answers)
+///       └──► Refusing ──► Destroying             (damaged: neither votes nor answers until it is replaced)
 /// </code>
 /// </summary>
 internal sealed partial class PeerShell

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// The replicas of a store that have met a damaged file, until they are destroyed. The store reports them to PD with each heartbeat. Not
+/// The replicas of a store that are known to be damaged, until they are destroyed. The store reports them to PD with each heartbeat. Not
 /// durable: PD has all replicas of a damaged store verified when it has started. Not thread-safe.
 /// </summary>
 internal sealed class DamagedReplicas

@@ -267,6 +267,33 @@ public sealed class PeerShellTests : IDisposable
         Assert.Equal([damage.Message, damage.Message], _host.Damage);
     }
 
+    [Fact]
+    public void Peer_that_has_lost_its_journal_is_reported_and_makes_way_for_its_successor()
+    {
+        var host = new Host(_engines.Data, _start with { Apply = new RaftApplyState { AppliedIndex = 9 } });
+        Assert.Contains("the journal is empty", Assert.Single(host.Damage));
+
+        host.Shell.Receive(HeartbeatTo(Host.Region.Peers[0].Id));
+        host.Pump();
+        Assert.True(host.Shell.IsDamaged);
+
+        host.Shell.Receive(HeartbeatTo(13));
+        host.Pump();
+        host.Shell.JournalPurged();
+        host.Pump();
+        Assert.True(host.IsStopped);
+        Assert.Equal(PeerState.Tombstone, _engines.Data.ReadRegionState(1)!.State);
+
+        static RaftMessage HeartbeatTo(ulong peerId) => new()
+        {
+            RegionId = 1,
+            FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
+            ToPeer = new Protocol.Metapb.Peer { Id = peerId, StoreId = 1 },
+            RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 1 },
+            Message = new Message { MsgType = MessageType.MsgHeartbeat, From = 12, To = peerId, Term = 9 },
+        };
+    }
+
     private Host HibernatingHost() => new(_engines.Data, _start, hibernateAfterTicks: 20);
 
     private sealed class Decisions : List<RaftEvent>, IRegionEvents
