@@ -29,7 +29,7 @@ internal sealed class Counter(TikvService tikv, ILogger<Counter> log) : Backgrou
             var before = await client.Raw.GetAsync(key, stoppingToken);
             var runs = before is null ? 1 : int.Parse(Encoding.UTF8.GetString(before)) + 1;
             var swap = await client.Raw.CompareAndSwapAsync(
-                key, expected: before, Encoding.UTF8.GetBytes($"{runs}"), cancellation: stoppingToken);
+                key, expected: before, Encoding.UTF8.GetBytes($"{runs}"), cancellationToken: stoppingToken);
             if (!swap.Swapped)
                 continue;
             log.LogInformation("this sample was started {Runs} times; press Ctrl-C to stop it", runs);

@@ -17,6 +17,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
 
     public TikvClientOptions Options => options;
 
+    public ClientTelemetry Telemetry { get; } = new(options);
+
     public override double NextRandom()
     {
         lock (options.Random)
@@ -35,8 +37,14 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
         return ByteString.CopyFrom(id);
     }
 
+    public override void OnSending(ulong regionId, string address) => ClientTelemetry.NoteRegion(regionId, address);
+
+    public override void OnAttemptFailed(Operation operation, Problem problem, string text) =>
+        Telemetry.NoteRetry(operation, problem.ToString(), text);
+
     public override void OnAnswerLost()
     {
+        Telemetry.Log.AnswerLost();
         if (ClientEvents.Listener.IsEnabled())
             ClientEvents.Listener.Write(ClientEvents.AnswerLost, null);
     }

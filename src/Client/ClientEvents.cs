@@ -6,7 +6,7 @@ namespace TiKvActors.Client;
 /// Diagnostic events of the client. It writes them to the <see cref="DiagnosticListener"/> called <see cref="ListenerName"/> while a call
 /// is running. Subscribers are called in the execution context of that call, which continues after they return.
 /// </summary>
-public static class ClientEvents
+internal static class ClientEvents
 {
     /// <summary>The name of the client's <see cref="DiagnosticListener"/>.</summary>
     public const string ListenerName = "TiKvActors.Client";

@@ -32,7 +32,8 @@ internal readonly record struct Endpoint(string Host, int Port)
     public static Endpoint Parse(string text, int defaultPort = DefaultPort)
     {
         var address = text.StartsWith(Http, StringComparison.OrdinalIgnoreCase) ? text[Http.Length..].TrimEnd('/') : text;
-        if ((NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort))) is var (host, port))
+        if ((NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort))) is var (host, port)
+            && Uri.CheckHostName(host) != UriHostNameType.Unknown)
             return new Endpoint(host, port);
         throw new InvalidRequestException($"malformed endpoint \"{text}\": write HOST:PORT with a port of 1 to 65535");
     }

@@ -1,5 +1,15 @@
+using System.Text;
+
 namespace TiKvActors.Client;
 
 /// <summary>A key and its value, as read from the cluster.</summary>
+/// <param name="Key">The key, without the prefix of its keyspace.</param>
 /// <param name="Value">The value; empty if a scan returns only keys.</param>
-public readonly record struct Pair(byte[] Key, byte[] Value);
+public readonly record struct Pair(byte[] Key, byte[] Value)
+{
+    /// <summary>The key as UTF-8 text. Bytes that are not UTF-8 become U+FFFD.</summary>
+    public string KeyString => Encoding.UTF8.GetString(Key);
+
+    /// <summary>The value as UTF-8 text. Bytes that are not UTF-8 become U+FFFD.</summary>
+    public string ValueString => Encoding.UTF8.GetString(Value);
+}

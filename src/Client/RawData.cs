@@ -2,7 +2,7 @@ namespace TiKvActors.Client;
 
 /// <summary>A key and the value to write.</summary>
 /// <param name="Ttl">The time to live, rounded up to whole seconds. Null: the call's TTL applies.</param>
-public readonly record struct RawKeyValue(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, TimeSpan? Ttl = null);
+public readonly record struct RawKeyValue(TikvBytes Key, TikvBytes Value, TimeSpan? Ttl = null);
 
 /// <summary>How long a key has left to live.</summary>
 /// <param name="Remaining">The remaining time, rounded up to whole seconds. Null: the key does not expire.</param>
@@ -21,4 +21,4 @@ public readonly record struct RawCasResult(bool Swapped, byte[]? Previous);
 public readonly record struct RawChecksum(ulong Crc64Xor, ulong TotalKeys, ulong TotalBytes);
 
 /// <summary>The keys in [Start, End). An empty bound means no limit.</summary>
-public readonly record struct RawRange(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End);
+public readonly record struct RawRange(TikvBytes Start, TikvBytes End);

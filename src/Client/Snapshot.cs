@@ -7,15 +7,8 @@ using TiKvActors.Routing;
 
 namespace TiKvActors.Client;
 
-/// <summary>
-/// A read-only view of the transactional keys at one timestamp: it contains everything that was committed up to then, and nothing else. If
-/// a read finds a lock, it waits as long as the lock's transaction may still commit at or before the snapshot's timestamp. Thread-safe.
-/// <para>
-/// Garbage collection keeps the versions that a snapshot needs as long as it is read from time to time
-/// (<see cref="TikvClientOptions.MaxSnapshotIdleTime"/>). Dispose of the snapshot to release them earlier.
-/// </para>
-/// </summary>
-public sealed class Snapshot : IDisposable
+/// <inheritdoc cref="ISnapshot"/>
+internal sealed class Snapshot : ISnapshot
 {
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
     private const int KeyOverheadBytes = 16;
@@ -33,78 +26,63 @@ public sealed class Snapshot : IDisposable
     internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null, IsolationLevel isolation = IsolationLevel.Si) =>
         (_cluster, _timestamp, _options, _isolation) = (cluster, timestamp, options ?? new SnapshotOptions(), isolation);
 
-    /// <summary>The timestamp to which the snapshot belongs, from PD. 2^64-1 for reads that return the latest committed values.</summary>
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 
-    /// <summary>Allows garbage collection to remove the versions that only this snapshot needs.</summary>
+    public ITikvSerializer Serializer => _cluster.Options.Serializer;
+
     public void Dispose() => _cluster.SafePoints.End(Timestamp);
 
-    /// <summary>Reads the value of a key.</summary>
-    /// <returns>Null if the key is absent.</returns>
-    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
-    /// <exception cref="SnapshotTooOldException">Garbage collection may have removed versions that the snapshot needs.</exception>
-    /// <exception cref="LockTimeoutException">
-    /// A key is locked by a transaction that may belong to the snapshot and did not finish in time.
-    /// </exception>
-    public async Task<byte[]?> GetAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
-    {
-        var requestKey = _cluster.RequestKey(key);
-        var call = _cluster.Start(new Operation("get of key", key), CallKind.Read, cancellation);
-        await EnsureTimestampAsync(call).ConfigureAwait(false);
-        var replicas = ChooseReplicas();
-        while (true)
+    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync("txn.get", async () =>
         {
-            var response = await _cluster.Router.SendAsync<GetResponse>(
-                call, requestKey, () => new GetRequest { Context = NewContext(), Key = requestKey, Version = Timestamp }, replicas)
-                .ConfigureAwait(false);
-            if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
-                return response.NotFound ? null : response.Value.ToByteArray();
-        }
-    }
-
-    /// <summary>Reads the values of several keys.</summary>
-    /// <returns>The value of each key, in the order of the keys; null for absent keys.</returns>
-    /// <inheritdoc cref="GetAsync"/>
-    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
-        IReadOnlyList<ReadOnlyMemory<byte>> keys, CancellationToken cancellation = default)
-    {
-        var items = keys.Select((key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)).ToList();
-        var values = new byte[]?[keys.Count];
-        var call = _cluster.Start(new Operation("batch get of", Count: keys.Count), CallKind.Read, cancellation);
-        await EnsureTimestampAsync(call).ConfigureAwait(false);
-        var replicas = ChooseReplicas();
-        await _cluster.Shares.RunAsync(call, items, async (part, region, share) =>
-        {
-            var response = await _cluster.Router.TryAsync<BatchGetResponse>(part, region, () => new BatchGetRequest
+            var call = await _cluster.StartReadAsync(new Operation("get of key", key.Memory), cancellationToken).ConfigureAwait(false);
+            var requestKey = _cluster.RequestKey(key);
+            await EnsureTimestampAsync(call).ConfigureAwait(false);
+            var replicas = ChooseReplicas();
+            while (true)
             {
-                Context = NewContext(),
-                Keys = { share.Select(i => i.RequestKey) },
-                Version = Timestamp,
-            }, replicas).ConfigureAwait(false);
-            if (response is null)
-                return share;
-            if (await TryResolveLocksAsync(part, [response.Error, .. response.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
-                return share;
-            ShareItem.TakeValues(share, response.Pairs, values);
-            return [];
-        }, hasLargeAnswers: true).ConfigureAwait(false);
-        return values;
-    }
+                var response = await _cluster.Router.SendAsync<GetResponse>(
+                    call, requestKey, () => new GetRequest { Context = NewContext(), Key = requestKey, Version = Timestamp }, replicas)
+                    .ConfigureAwait(false);
+                if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
+                    return response.NotFound ? null : response.Value.ToByteArray();
+            }
+        });
 
-    /// <summary>
-    /// Returns the keys in [start, end) in order. An empty bound means no limit. The client loads page after page while the caller
-    /// enumerates. The call timeout applies to each page.
-    /// </summary>
-    /// <exception cref="InvalidRequestException">The range is inverted, a bound is too long, or the limit is not positive.</exception>
-    /// <exception cref="LockTimeoutException">
-    /// A key is locked by a transaction that may belong to the snapshot and did not finish in time.
-    /// </exception>
+    public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>("txn.batch_get", async () =>
+        {
+            var call = await _cluster.StartReadAsync(new Operation("batch get of", Count: keys.Count), cancellationToken)
+                .ConfigureAwait(false);
+            var items = keys.Select((key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)).ToList();
+            var values = new byte[]?[keys.Count];
+            await EnsureTimestampAsync(call).ConfigureAwait(false);
+            var replicas = ChooseReplicas();
+            await _cluster.Shares.RunAsync(call, items, async (part, region, share) =>
+            {
+                var response = await _cluster.Router.TryAsync<BatchGetResponse>(part, region, () => new BatchGetRequest
+                {
+                    Context = NewContext(),
+                    Keys = { share.Select(i => i.RequestKey) },
+                    Version = Timestamp,
+                }, replicas).ConfigureAwait(false);
+                if (response is null)
+                    return share;
+                if (await TryResolveLocksAsync(part, [response.Error, .. response.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
+                    return share;
+                ShareItem.TakeValues(share, response.Pairs, values);
+                return [];
+            }, hasLargeAnswers: true).ConfigureAwait(false);
+            return values;
+        }, keys.Count);
+
     public IAsyncEnumerable<Pair> ScanAsync(
-        ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, ScanOptions? options = null, CancellationToken cancellation = default)
+        TikvBytes start, TikvBytes end, ScanOptions? options = null, CancellationToken cancellationToken = default)
     {
         options ??= new ScanOptions();
         options.Check(start.Span, end.Span);
-        return PagesAsync(start, end, options, options.Limit ?? int.MaxValue, cancellation);
+        return PagesAsync(start, end, options, options.Limit ?? int.MaxValue, cancellationToken);
     }
 
     /// <summary>Sets the snapshot's timestamp to the present time, unless it has one already.</summary>
@@ -121,10 +99,11 @@ public sealed class Snapshot : IDisposable
 
     /// <param name="expected">The number of pairs that the caller will probably read; it determines the page size.</param>
     internal async IAsyncEnumerable<Pair> PagesAsync(
-        ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, ScanOptions options, int expected,
-        [EnumeratorCancellation] CancellationToken cancellation)
+        TikvBytes start, TikvBytes end, ScanOptions options, int expected,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        await EnsureTimestampAsync(_cluster.Start(new Operation("starting a scan"), CallKind.Read, cancellation)).ConfigureAwait(false);
+        var first = await _cluster.StartReadAsync(new Operation("starting a scan"), cancellationToken).ConfigureAwait(false);
+        await EnsureTimestampAsync(first).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
         _cluster.SafePoints.Hold(Timestamp);
         try
@@ -134,8 +113,10 @@ public sealed class Snapshot : IDisposable
             var size = _cluster.NewPageSize();
             while (left > 0 && !cursor.IsDone)
             {
-                var call = _cluster.Start(new Operation("scan from", options.Reverse ? end : start), CallKind.Read, cancellation);
-                foreach (var pair in await NextPageAsync(call, cursor, size, Math.Min(left, expected), options).ConfigureAwait(false))
+                var call = _cluster.Start(new Operation("scan from", (options.Reverse ? end : start).Memory), CallKind.Read, cancellationToken);
+                var page = _cluster.Telemetry.ObserveAsync(
+                    "txn.scan", () => NextPageAsync(call, cursor, size, Math.Min(left, expected), options));
+                foreach (var pair in await page.ConfigureAwait(false))
                 {
                     yield return new Pair(_cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
                     left--;

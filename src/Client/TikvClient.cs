@@ -1,7 +1,6 @@
 using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Transport;
-using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client;
 
@@ -9,83 +8,104 @@ namespace TiKvActors.Client;
 /// A client of one cluster, of TiKvActors or of TiKV itself. Create it once and keep it as long as the application runs. It serves any
 /// number of concurrent calls, which share connections and batches. Thread-safe.
 /// <para>
-/// Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A cancelled call throws an
+/// The client connects at its first call. If that fails, the call throws a <see cref="ConnectionFailedException"/>, and the next call tries
+/// again. Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A cancelled call throws an
 /// <see cref="OperationCanceledException"/>. Its inner exception is an <see cref="UndeterminedException"/> if the call was a write that may
 /// have happened.
 /// </para>
 /// </summary>
 /// <example>
 /// <code>
-/// await using var client = await TikvClient.ConnectAsync("127.0.0.1:2379");
-/// await client.Raw.PutAsync(key, value);
-/// await client.Transactions.RunAsync(async transaction => await transaction.PutAsync(key, value));
+/// await using var client = new TikvClient("127.0.0.1:2379");
+/// await client.Raw.PutAsync("hello", "world");
+/// await client.Transactions.RunAsync(transaction => transaction.PutObjectAsync("account:ada", 100));
 /// </code>
 /// </example>
-public sealed class TikvClient : IAsyncDisposable
+public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 {
-    private readonly ClusterConnection _cluster;
-    private readonly TxnCluster? _transactions;
-    private readonly RawApi? _raw;
-    private readonly TransactionApi? _transactional;
+    /// <summary>
+    /// The name of the client's <see cref="System.Diagnostics.ActivitySource"/>, of its <see cref="System.Diagnostics.Metrics.Meter"/>, and
+    /// of its log category.
+    /// </summary>
+    public const string TelemetryName = "TiKvActors.Client";
 
-    /// <param name="isConnected">True if PD has told the client the cluster's id and API mode.</param>
-    internal TikvClient(ClusterConnection cluster, bool isConnected = true)
+    private readonly TxnCluster _transactions;
+    private readonly Lock _lock = new();
+    private Task? _closed;
+
+    /// <summary>Creates a client without connecting it.</summary>
+    /// <param name="connectionString">The endpoints of PD, and options: see <see cref="TikvClientOptions.Parse"/>.</param>
+    /// <param name="options">Further options. Those of the connection string override them.</param>
+    /// <exception cref="InvalidRequestException">An option is unknown, malformed or out of range, or a TLS file cannot be used.</exception>
+    public TikvClient(string connectionString, TikvClientOptions? options = null)
+        : this((options?.Copy() ?? new TikvClientOptions()).Apply(connectionString))
     {
-        (_cluster, Admin) = (cluster, new AdminApi(cluster));
-        if (!isConnected)
-            return;
-        (_raw, _transactions) = (new RawApi(cluster), new TxnCluster(cluster));
-        _transactional = new TransactionApi(_transactions);
     }
 
-    /// <summary>Reads and writes raw keys, without transactions.</summary>
-    public RawApi Raw => _raw ?? throw NotConnected();
+    /// <summary>Creates a client without connecting it.</summary>
+    /// <exception cref="InvalidRequestException">An option is malformed or out of range, or a TLS file cannot be used.</exception>
+    public TikvClient(TikvClientOptions options)
+        : this(options, own => new GrpcTransport(own))
+    {
+    }
 
-    /// <summary>Runs transactions over any keys, with snapshot isolation.</summary>
-    public TransactionApi Transactions => _transactional ?? throw NotConnected();
+    internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
+    {
+        Cluster = new ClusterConnection(options.Copy(), startTransport);
+        _transactions = new TxnCluster(Cluster);
+        (Raw, Transactions) = (new RawClient(Cluster), new TransactionClient(_transactions));
+    }
 
-    /// <summary>Manages the stores, regions, keyspaces, PD members and nodes of the cluster.</summary>
-    public AdminApi Admin { get; }
+    /// <inheritdoc/>
+    public IRawClient Raw { get; }
 
-    /// <summary>The cluster's id, which PD gave it when it was founded.</summary>
-    public ulong ClusterId => _cluster.Pd.ClusterId;
+    /// <inheritdoc/>
+    public ITransactionClient Transactions { get; }
 
-    /// <summary>The cluster's API mode, fixed when it was founded.</summary>
-    public APIVersion ApiVersion => _cluster.Keys.ApiVersion;
+    internal ClusterConnection Cluster { get; }
 
-    /// <summary>Connects to a cluster.</summary>
-    /// <param name="endpoints">
-    /// The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.
-    /// </param>
-    /// <exception cref="InvalidRequestException">The endpoints are malformed, or an option does not fit the cluster.</exception>
+    /// <summary>Creates a client and connects it at once, for programs that have nothing to do without the cluster.</summary>
+    /// <inheritdoc cref="TikvClient(string, TikvClientOptions)" path="/param"/>
+    /// <exception cref="InvalidRequestException">An option is invalid, or does not fit the cluster.</exception>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
-    public static async Task<TikvClient> ConnectAsync(
-        string endpoints, TikvClientOptions? options = null, CancellationToken cancellation = default) =>
-        new(await ClusterConnection.OpenAsync(
-            Endpoint.ParseList(endpoints), options => new GrpcTransport(options), options ?? new TikvClientOptions(),
-            cancellation).ConfigureAwait(false));
-
-    /// <summary>
-    /// Creates a client that manages nodes while PD is unavailable. Only those calls of <see cref="Admin"/> work whose documentation says
-    /// so. Sends nothing yet.
-    /// </summary>
-    /// <param name="endpoints">The PD ports of nodes, as <c>HOST:PORT[,…]</c>.</param>
-    /// <exception cref="InvalidRequestException">The endpoints are malformed.</exception>
-    public static TikvClient ForNodes(string endpoints, TikvClientOptions? options = null) =>
-        new(new ClusterConnection(Endpoint.ParseList(endpoints), options => new GrpcTransport(options), options ?? new TikvClientOptions()),
-            isConnected: false);
+    public static Task<TikvClient> ConnectAsync(
+        string connectionString, TikvClientOptions? options = null, CancellationToken cancellationToken = default) =>
+        OpenAsync(() => new TikvClient(connectionString, options), cancellationToken);
 
     /// <summary>
     /// Closes the client. Waits until the locks of committed transactions are removed, then ends all calls that are still running. Their
-    /// writes may or may not have happened.
+    /// writes may or may not have happened. May be called again.
     /// </summary>
-    public async ValueTask DisposeAsync()
+    public ValueTask DisposeAsync()
     {
-        if (_transactions is not null)
-            await _transactions.CloseAsync().ConfigureAwait(false);
-        await _cluster.DisposeAsync().ConfigureAwait(false);
+        lock (_lock)
+            return new ValueTask(_closed ??= CloseAsync());
     }
 
-    private static InvalidOperationException NotConnected() =>
-        new("this client is not connected to PD: create it with TikvClient.ConnectAsync instead of TikvClient.ForNodes");
+    /// <summary>Closes the client like <see cref="DisposeAsync"/>, and blocks the thread meanwhile.</summary>
+#pragma warning disable VSTHRD002 // No await of the client returns to the caller's synchronization context.
+    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
+#pragma warning restore VSTHRD002
+
+    /// <summary>Creates a client and connects it. If that fails, closes it again.</summary>
+    internal static async Task<TikvClient> OpenAsync(Func<TikvClient> create, CancellationToken cancellationToken)
+    {
+        var client = create();
+        try
+        {
+            await client.Cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
+            return client;
+        }
+        catch
+        {
+            await client.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    private async Task CloseAsync()
+    {
+        await _transactions.CloseAsync().ConfigureAwait(false);
+        await Cluster.DisposeAsync().ConfigureAwait(false);
+    }
 }

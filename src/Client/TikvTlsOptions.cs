@@ -4,19 +4,19 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace TiKvActors.Client;
 
-/// <summary>The TLS settings of a client, with PEM files that are read once, when the client connects.</summary>
+/// <summary>The TLS settings of a client, with PEM files that are read once, when the client is created.</summary>
 public sealed record TikvTlsOptions
 {
     /// <summary>
     /// The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine trusts.
     /// </summary>
-    public string? AuthorityFile { get; init; }
+    public string? AuthorityFile { get; set; }
 
     /// <summary>The file with the client's own certificate, for servers that ask for one. Needs <see cref="KeyFile"/>.</summary>
-    public string? CertificateFile { get; init; }
+    public string? CertificateFile { get; set; }
 
     /// <summary>The file with the private key of <see cref="CertificateFile"/>.</summary>
-    public string? KeyFile { get; init; }
+    public string? KeyFile { get; set; }
 
     /// <exception cref="InvalidRequestException">The file cannot be read, or holds no certificate.</exception>
     internal X509Certificate2Collection? LoadAuthorities()

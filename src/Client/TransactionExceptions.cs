@@ -2,7 +2,7 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// The transaction had no effect and never will. Run it again from the beginning, including its reads;
-/// <see cref="TransactionApi.RunAsync"/> does that.
+/// <see cref="ITransactionClient.RunAsync"/> does that.
 /// </summary>
 public abstract class TxnRetryableException(string message) : TikvException(message);
 
@@ -43,7 +43,7 @@ public sealed class TxnAbortedException(string message) : TxnRetryableException(
 /// <summary>
 /// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was written. Begin again
 /// with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a barrier
-/// (<see cref="AdminApi.SetGcBarrierAsync"/>).
+/// (<c>AdminApi.SetGcBarrierAsync</c>).
 /// </summary>
 public sealed class SnapshotTooOldException(string message) : TikvException(message);
 

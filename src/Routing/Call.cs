@@ -70,6 +70,7 @@ internal sealed class Call
     {
         Interlocked.Increment(ref _shared.FailedAttempts);
         _shared.Last = new CallFailure(problem, text, error);
+        _shared.Environment.OnAttemptFailed(_shared.Operation, problem, text);
     }
 
     /// <summary>True if the last attempt failed because of another transaction's lock.</summary>

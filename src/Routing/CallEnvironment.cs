@@ -28,6 +28,17 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     /// <summary>Returns an id by which a call can be traced; empty if calls have none.</summary>
     public virtual ByteString NextTraceId() => ByteString.Empty;
 
+    /// <summary>Called before each request to a store.</summary>
+    /// <param name="address">HOST:PORT of the store.</param>
+    public virtual void OnSending(ulong regionId, string address)
+    {
+    }
+
+    /// <summary>Called when an attempt has failed, whether or not another one follows.</summary>
+    public virtual void OnAttemptFailed(Operation operation, Problem problem, string text)
+    {
+    }
+
     /// <summary>Called when the answer to a write was lost, so that the write may have had an effect.</summary>
     public virtual void OnAnswerLost()
     {

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
@@ -159,6 +158,5 @@ public class AdminApiTests
     };
 
     private async Task<AdminApi> ConnectAsync(TikvClientOptions? options = null, FakeCluster? cluster = null) =>
-        new(await ClusterConnection.OpenAsync(
-            Endpoint.ParseList("n1:1"), _ => cluster ?? _cluster, options ?? new TikvClientOptions(), default));
+        (await (cluster ?? _cluster).ConnectAsync(options ?? new TikvClientOptions())).Admin;
 }

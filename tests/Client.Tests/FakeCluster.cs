@@ -99,9 +99,15 @@ internal sealed partial class FakeCluster : ITransport
             Random = new Random(5),
             TimeProvider = Time ?? TimeProvider.System,
         };
-        return new TikvClient(await Cluster.ClusterConnection.OpenAsync(
-            Endpoint.ParseList(endpoints), _ => this, change?.Invoke(options) ?? options, default));
+        return await ConnectAsync((change?.Invoke(options) ?? options) with { Endpoints = endpoints });
     }
+
+    /// <summary>Returns a connected client with exactly these options. Its endpoint is n1:1 unless they name others.</summary>
+    public Task<TikvClient> ConnectAsync(TikvClientOptions options) => TikvClient.OpenAsync(() => NewClient(options), default);
+
+    /// <summary>Returns a client that has not connected yet.</summary>
+    public TikvClient NewClient(TikvClientOptions options) =>
+        new(options.Endpoints.Length > 0 ? options : options with { Endpoints = "n1:1" }, _ => this);
 
     public void Split(string userKey) => Split(RegionKeyOf(userKey));
 

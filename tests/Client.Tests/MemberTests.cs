@@ -1,4 +1,3 @@
-using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
@@ -86,9 +85,6 @@ public class MemberTests
         await Assert.ThrowsAsync<InvalidRequestException>(() => client.Admin.ReplaceMemberAsync(3, 4, ""));
     }
 
-    private TikvClient Connect(TimeSpan? callTimeout = null) => new(
-        new ClusterConnection(
-            Endpoint.ParseList("n1:1,n2:2,n3:3"), _ => _cluster,
-            new TikvClientOptions { CallTimeout = callTimeout ?? TimeSpan.FromSeconds(20) }),
-        isConnected: false);
+    private TikvClient Connect(TimeSpan? callTimeout = null) =>
+        _cluster.NewClient(new TikvClientOptions { Endpoints = "n1:1,n2:2,n3:3", CallTimeout = callTimeout ?? TimeSpan.FromSeconds(20) });
 }

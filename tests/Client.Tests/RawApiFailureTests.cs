@@ -336,7 +336,7 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
         var e =
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.PutAsync(K, K, cancellation: new CancellationToken(true)));
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.PutAsync(K, K, cancellationToken: new CancellationToken(true)));
         Assert.Null(e.InnerException);
         Assert.Empty(_cluster.KvRequests);
     }
@@ -354,7 +354,7 @@ public class RawApiFailureTests
             cancellation.Cancel();
             return lost;
         };
-        var e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.PutAsync(K, K, cancellation: cancellation.Token));
+        var e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.PutAsync(K, K, cancellationToken: cancellation.Token));
         Assert.IsType<UndeterminedException>(e.InnerException);
         Assert.Equal(cancellation.Token, e.CancellationToken);
 

@@ -92,9 +92,9 @@ public class RawApiTests
         var keys = "abcdefghijklmnop".Select(c => c.ToString()).ToList();
         await client.BatchPutAsync([.. keys.Select(k => new RawKeyValue(k.B(), ("v" + k).B()))]);
         Assert.Equal(4, cluster.KvRequests.Count);
-        var values = await client.BatchGetAsync([.. keys.Append("z").Select(k => (ReadOnlyMemory<byte>)k.B())]);
+        var values = await client.BatchGetAsync([.. keys.Append("z").Select(k => (TikvBytes)k.B())]);
         Assert.Equal(keys.Select(k => (string?)("v" + k)).Append(null), values.Select(v => v.S()));
-        await client.BatchDeleteAsync([.. keys.Take(8).Select(k => (ReadOnlyMemory<byte>)k.B())]);
+        await client.BatchDeleteAsync([.. keys.Take(8).Select(k => (TikvBytes)k.B())]);
         Assert.Equal(8, (await client.ScanAsync(default, default).ToListAsync()).Count);
     }
 

@@ -176,7 +176,7 @@ public class TimestampClientTests
     private async Task<AdminApi> ConnectAsync()
     {
         var options = new TikvClientOptions { TimeProvider = _time, Random = new Random(1), CallTimeout = TimeSpan.FromSeconds(10) };
-        return new AdminApi(await ClusterConnection.OpenAsync(Endpoint.ParseList("n1:1"), _ => _cluster, options, default));
+        return (await _cluster.ConnectAsync(options)).Admin;
     }
 
     private sealed class ManualCallerQueue : Queue<Action>, ICallerQueue

@@ -163,7 +163,7 @@ public sealed class DamageTests
     }
 
     /// <summary>Checks that all rows can be read. The client sees no error, not even from the read that finds the damage.</summary>
-    private static async Task RowsAreThereAsync(RawApi client)
+    private static async Task RowsAreThereAsync(IRawClient client)
     {
         for (var i = 0; i < Rows; i++)
             Assert.Equal(Value(i), await client.GetAsync(Key(i)));

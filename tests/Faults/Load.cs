@@ -24,24 +24,24 @@ internal sealed class Load(int writers, int seed)
     public int UnknownThatDidNot { get; private set; }
 
     /// <summary>Every writer writes until its first failure, or until it is stopped.</summary>
-    public Task RunAsync(RawApi client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
+    public Task RunAsync(IRawClient client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
 
     /// <summary>
     /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has taken effect, checks
     /// that this is what the failure said, and continues.
     /// </summary>
     /// <exception cref="LostWriteException"/>
-    public Task GoOnAsync(RawApi client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.GoOnAsync(client, stop)));
+    public Task GoOnAsync(IRawClient client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.GoOnAsync(client, stop)));
 
     /// <summary>The number of writes that failed without effect, and said so.</summary>
     public int Failed => _writers.Sum(w => Volatile.Read(ref w.Failures));
 
     /// <summary>Checks that every acknowledged write is stored, and that every other write is stored completely or not at all.</summary>
     /// <exception cref="LostWriteException"/>
-    public async Task VerifyAsync(RawApi client)
+    public async Task VerifyAsync(IRawClient client)
     {
         var keys = _writers.SelectMany(w => w.Keys).ToList();
-        var values = await client.BatchGetAsync(keys.Select(k => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(k)).ToList());
+        var values = await client.BatchGetAsync(keys.Select(k => (TikvBytes)Encoding.UTF8.GetBytes(k)).ToList());
         var stored = keys.Zip(values, (key, value) => (key, value: value is null ? null : Encoding.UTF8.GetString(value)))
             .ToDictionary(p => p.key, p => p.value);
         foreach (var writer in _writers)
@@ -87,7 +87,7 @@ internal sealed class Load(int writers, int seed)
 
         public string[] Keys { get; }
 
-        public async Task GoOnAsync(RawApi client, CancellationToken stop)
+        public async Task GoOnAsync(IRawClient client, CancellationToken stop)
         {
             while (!stop.IsCancellationRequested)
             {
@@ -99,11 +99,11 @@ internal sealed class Load(int writers, int seed)
             }
         }
 
-        private async Task<bool> TrySettleAsync(RawApi client, CancellationToken stop)
+        private async Task<bool> TrySettleAsync(IRawClient client, CancellationToken stop)
         {
             try
             {
-                var values = await client.BatchGetAsync(Keys.Select(k => (ReadOnlyMemory<byte>)Bytes(k)).ToList(), stop);
+                var values = await client.BatchGetAsync(Keys.Select(k => (TikvBytes)Bytes(k)).ToList(), stop);
                 Settle(Keys.Zip(values).ToDictionary(p => p.First, p => p.Second is { } value ? Encoding.UTF8.GetString(value) : null));
                 return true;
             }
@@ -113,7 +113,7 @@ internal sealed class Load(int writers, int seed)
             }
         }
 
-        public async Task RunAsync(RawApi client, CancellationToken stop)
+        public async Task RunAsync(IRawClient client, CancellationToken stop)
         {
             while (!stop.IsCancellationRequested && !_isUnknown)
             {
@@ -172,7 +172,7 @@ internal sealed class Load(int writers, int seed)
             return wasUnknown ? happened : null;
         }
 
-        private async Task WriteAsync(RawApi client, CancellationToken stop)
+        private async Task WriteAsync(IRawClient client, CancellationToken stop)
         {
             switch (_kind)
             {

@@ -66,7 +66,7 @@ public class LargeTransactionTests
     /// <summary>
     /// Returns whether the transaction was committed. On a busy machine its heartbeats can come too late, so that readers roll it back.
     /// </summary>
-    private static async Task<bool> CommitsAsync(TransactionApi client)
+    private static async Task<bool> CommitsAsync(ITransactionClient client)
     {
         await using var transaction = await client.BeginAsync();
         for (var i = 0; i < Keys; i++)
@@ -82,7 +82,7 @@ public class LargeTransactionTests
         }
     }
 
-    private static async Task<int> CountAsync(TransactionApi client)
+    private static async Task<int> CountAsync(ITransactionClient client)
     {
         using var snapshot = await client.SnapshotAsync();
         var count = 0;

@@ -113,7 +113,7 @@ public class PlaygroundTests
     /// Writes increasing numbers to one key. The stored value must be the last acknowledged one, or that of a later attempt.
     /// </summary>
     private static async Task WriteAsync(
-        RawApi client, string key, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted,
+        IRawClient client, string key, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted,
         CancellationToken stop)
     {
         for (var value = attempted.GetValueOrDefault(key) + 1; !stop.IsCancellationRequested; value++)
@@ -132,7 +132,7 @@ public class PlaygroundTests
     }
 
     private static async Task EveryAcknowledgedWriteIsThere(
-        RawApi client, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted)
+        IRawClient client, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted)
     {
         foreach (var (key, last) in acknowledged)
         {

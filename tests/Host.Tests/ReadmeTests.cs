@@ -85,7 +85,7 @@ public class ReadmeTests(SharedPlayground cluster)
         return client;
     }
 
-    private static async Task HasMovedAsync(TransactionApi client)
+    private static async Task HasMovedAsync(ITransactionClient client)
     {
         var after = await client.SnapshotAsync();
         Assert.Equal(50, BitConverter.ToInt64(await after.GetAsync("account:ada"u8.ToArray())));

@@ -2,28 +2,34 @@ using TiKvActors.Client.Regions;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// The state that the parts of one client share. Most of it is available only after PD has returned the cluster's id and API mode.
+/// The state that the parts of one client share. The keyspace and the routers are available only once the client is connected: PD has
+/// returned the cluster's id and API mode. The first call that needs them connects, and calls that come meanwhile share that attempt.
 /// Thread-safe.
 /// </summary>
 internal sealed class ClusterConnection : IAsyncDisposable
 {
     private readonly ITransport _transport;
+    private readonly Lock _lock = new();
     private volatile ClusterParts? _parts;
+    private Task? _connecting;
 
     /// <summary>Creates the connection without sending anything.</summary>
-    /// <exception cref="InvalidRequestException">An option is out of its range.</exception>
-    public ClusterConnection(IReadOnlyList<Endpoint> endpoints, Func<TikvClientOptions, ITransport> start, TikvClientOptions options)
+    /// <exception cref="InvalidRequestException">An option is malformed or out of its range.</exception>
+    public ClusterConnection(TikvClientOptions options, Func<TikvClientOptions, ITransport> start)
     {
         Environment = new ClientEnvironment(options.Validated());
+        var endpoints = Endpoint.ParseList(options.Endpoints);
         _transport = start(options);
         Pd = new PdClient(endpoints, _transport, Environment);
         Nodes = new NodeClient(endpoints, _transport);
+        Timestamps = new TimestampClient(Pd, _transport.Callers, Environment);
     }
 
     public ClientEnvironment Environment { get; }
@@ -47,28 +53,40 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// <summary>Routes requests for transactional keys.</summary>
     public RegionRouter TxnRouter => Cluster.TxnRouter;
 
-    public TimestampClient Timestamps => Cluster.Timestamps;
+    public TimestampClient Timestamps { get; }
 
     private ClusterParts Cluster => _parts
-        ?? throw new InvalidOperationException("this client is not connected to PD: create it with TikvClient.ConnectAsync");
+        ?? throw new InvalidOperationException("this client has not connected yet: create it with TikvClient.ConnectAsync");
 
+    /// <summary>Connects, unless the client is connected. Takes at most <see cref="TikvClientOptions.ConnectTimeout"/>.</summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
-    /// <exception cref="InvalidRequestException">The options are for a cluster of another API mode.</exception>
-    public static async Task<ClusterConnection> OpenAsync(
-        IReadOnlyList<Endpoint> endpoints, Func<TikvClientOptions, ITransport> start,
-        TikvClientOptions options, CancellationToken cancellation)
+    /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
+    public Task OpenAsync(CancellationToken cancellation) => ShareAttemptAsync().WaitAsync(cancellation);
+
+    /// <summary>Connects, unless the client is connected. Takes at most the time that the call has left.</summary>
+    /// <inheritdoc cref="OpenAsync" path="/exception"/>
+    public async ValueTask ConnectAsync(Call call)
     {
-        var connection = new ClusterConnection(endpoints, start, options);
+        if (_parts is not null)
+            return;
+        call.ThrowIfEnded();
         try
         {
-            await connection.IdentifyAsync(cancellation).ConfigureAwait(false);
-            return connection;
+            await ShareAttemptAsync().WaitAsync(call.Remaining, Environment.Time, call.Cancellation).ConfigureAwait(false);
         }
-        catch
+        catch (TimeoutException e)
         {
-            await connection.DisposeAsync().ConfigureAwait(false);
-            throw;
+            throw new ConnectionFailedException($"no answer from {Environment.Options.Endpoints} in time: is PD running there?", e);
         }
+    }
+
+    /// <summary>Starts a call, and connects within its time limit if necessary.</summary>
+    /// <inheritdoc cref="OpenAsync" path="/exception"/>
+    public async ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellation)
+    {
+        var call = Start(operation, kind, cancellation);
+        await ConnectAsync(call).ConfigureAwait(false);
+        return call;
     }
 
     /// <summary>
@@ -78,6 +96,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public async Task LearnKeyKindAsync(Call call)
     {
+        await ConnectAsync(call).ConfigureAwait(false);
         if (KeyKind != KeyKind.Unknown || Keys.ApiVersion == APIVersion.V2)
             return;
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
@@ -87,6 +106,13 @@ internal sealed class ClusterConnection : IAsyncDisposable
     public Call Start(Operation operation, CallKind kind, CancellationToken cancellation) =>
         new(operation, kind, Environment.Options.CallTimeout, Environment, cancellation);
 
+    /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
+    public async Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellation)
+    {
+        var call = await StartAsync(new Operation("getting a timestamp"), CallKind.Read, cancellation).ConfigureAwait(false);
+        return await Timestamps.GetAsync(count, call).ConfigureAwait(false);
+    }
+
     public PageSize NewPageSize() => new(Environment.Options.ScanPagePairs, Environment.Options.ScanPageBytes);
 
     public ValueTask DisposeAsync()
@@ -95,22 +121,66 @@ internal sealed class ClusterConnection : IAsyncDisposable
         return _transport.DisposeAsync();
     }
 
-    private async Task IdentifyAsync(CancellationToken cancellation)
+    private Task ShareAttemptAsync()
     {
-        var options = Environment.Options;
-        var call = new Call(new Operation("connecting"), CallKind.Read, options.ConnectTimeout, Environment, cancellation);
-        var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
-        if (options.ApiVersion is { } wanted && wanted != identity.ApiVersion)
-            throw new InvalidRequestException(
-                $"the cluster's API mode is {identity.ApiVersion}, but the option ApiVersion is {wanted}: "
-                    + "leave it out to use the cluster's mode");
-        var keys = new RawKeySpace(identity.ApiVersion, options.Keyspace);
-        var txnKeys = new TxnKeySpace(identity.ApiVersion, options.Keyspace);
-        _parts = new ClusterParts(
-            keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
-            new RegionRouter(txnKeys, Pd, _transport, Environment), new TimestampClient(Pd, _transport.Callers, Environment));
+        lock (_lock)
+        {
+            if (_connecting is null or { IsFaulted: true })
+            {
+                // The attempt serves all callers, so it has neither the trace nor the cancellation of the first one.
+                using var detached = ExecutionContext.SuppressFlow();
+                _connecting = IdentifyAsync();
+                _ = LogOutcomeAsync(_connecting);
+            }
+
+            return _connecting;
+        }
     }
 
-    private sealed record ClusterParts(
-        RawKeySpace Keys, TxnKeySpace TxnKeys, KeyKind KeyKind, RegionRouter Router, RegionRouter TxnRouter, TimestampClient Timestamps);
+    private async Task LogOutcomeAsync(Task attempt)
+    {
+        var (log, endpoints) = (Environment.Telemetry.Log, Environment.Options.Endpoints);
+        await attempt.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (attempt.Exception is null)
+            log.Connected(Pd.ClusterId, endpoints, Keys.Keyspace.Value);
+        else if (!Environment.IsClosed)
+            log.NotConnected(attempt.Exception.GetBaseException().Message);
+    }
+
+    private async Task IdentifyAsync()
+    {
+        var options = Environment.Options;
+        var call = new Call(new Operation("connecting"), CallKind.Read, options.ConnectTimeout, Environment, CancellationToken.None);
+        var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
+        var mode = identity.ApiVersion;
+        if (options.ApiVersion is { } wanted && (APIVersion)wanted != mode)
+            throw new InvalidRequestException(
+                $"the cluster's API mode is {(TikvApiVersion)mode}, but the option ApiVersion is {wanted}: "
+                    + "leave it out to use the cluster's mode");
+        if (options.KeyspaceId != KeyspaceId.Default && mode != APIVersion.V2)
+            throw new InvalidRequestException(
+                $"the option Keyspace is {options.Keyspace}, but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces");
+        var keyspace = options.KeyspaceId ?? await FindKeyspaceAsync(call, options.Keyspace!).ConfigureAwait(false);
+        var (keys, txnKeys) = (new RawKeySpace(mode, keyspace), new TxnKeySpace(mode, keyspace));
+        _parts = new ClusterParts(
+            keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
+            new RegionRouter(txnKeys, Pd, _transport, Environment));
+    }
+
+    private async Task<KeyspaceId> FindKeyspaceAsync(Call call, string name)
+    {
+        try
+        {
+            var found = await Pd.AskAsync<LoadKeyspaceResponse>(call, () => new LoadKeyspaceRequest { Name = name }).ConfigureAwait(false);
+            return found.Keyspace.State == KeyspaceState.Enabled
+                ? new KeyspaceId(found.Keyspace.Id)
+                : throw new InvalidRequestException($"keyspace {name} cannot be opened: its state is {found.Keyspace.State}");
+        }
+        catch (ServerErrorException e)
+        {
+            throw new InvalidRequestException($"keyspace {name} cannot be opened; has it been created? ({e.Message})");
+        }
+    }
+
+    private sealed record ClusterParts(RawKeySpace Keys, TxnKeySpace TxnKeys, KeyKind KeyKind, RegionRouter Router, RegionRouter TxnRouter);
 }

@@ -165,13 +165,17 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     {
         var members = await TryAsync<GetMembersResponse>(
             call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+        if (members.Status == StatusCode.Unimplemented)
+            return new(
+                null, $"{address} is not a port of PD; if it is a store's, use the node's PD port (usually {Endpoint.DefaultPort})",
+                members.Status, IsRefused: true);
         if (members.Response is not { Header.Error: null } response)
             return new(null, members.Problem ?? $"{address}: {members.Response!.Header.Error.Message}", members.Status);
         _current = AddressOfLeader(response) ?? address;
         var identity = new GetClusterIdentityResponse
         {
             Header = response.Header,
-            ApiVersion = environment.Options.ApiVersion ?? APIVersion.V1,
+            ApiVersion = (APIVersion)(environment.Options.ApiVersion ?? TikvApiVersion.V1),
             Bootstrapped = true,
         };
         return new(identity, null, StatusCode.Unimplemented);

@@ -98,7 +98,9 @@ internal sealed class SafePointKeeper
             _isWatching = true;
         }
 
-        _ = WatchAsync();
+        // The watch serves all transactions, so it must not inherit the trace of the first one.
+        using (ExecutionContext.SuppressFlow())
+            _ = WatchAsync();
     }
 
     /// <summary>Updates the barrier regularly, as long as there are open timestamps.</summary>

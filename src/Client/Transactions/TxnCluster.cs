@@ -18,7 +18,6 @@ internal sealed class TxnCluster
     public TxnCluster(ClusterConnection connection)
     {
         _connection = connection;
-        Shares = new RegionShares(Router, connection.Environment);
         Locks = new LockResolver(this);
         SafePoints = new SafePointKeeper(connection.Pd, connection.Timestamps, connection.Environment, Closing);
     }
@@ -27,7 +26,7 @@ internal sealed class TxnCluster
 
     public RegionRouter Router => _connection.TxnRouter;
 
-    public RegionShares Shares { get; }
+    public RegionShares Shares => field ??= new RegionShares(Router, _connection.Environment);
 
     public LockResolver Locks { get; }
 
@@ -38,6 +37,8 @@ internal sealed class TxnCluster
     public BackgroundWork Background { get; } = new();
 
     public TikvClientOptions Options => _connection.Environment.Options;
+
+    public ClientTelemetry Telemetry => _connection.Environment.Telemetry;
 
     public TimeProvider Time => _connection.Environment.Time;
 
@@ -50,6 +51,10 @@ internal sealed class TxnCluster
 
     public Call Start(Operation operation, CallKind kind, CancellationToken cancellation, TimeSpan? timeout = null) =>
         new(operation, kind, timeout ?? Options.CallTimeout, _connection.Environment, cancellation);
+
+    /// <inheritdoc cref="ClusterConnection.StartAsync"/>
+    public ValueTask<Call> StartReadAsync(Operation operation, CancellationToken cancellation) =>
+        _connection.StartAsync(operation, CallKind.Read, cancellation);
 
     public Task<ulong> TimestampAsync(Call call) => _connection.Timestamps.GetAsync(1, call);
 
@@ -75,7 +80,7 @@ internal sealed class TxnCluster
     }
 
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
-    public ByteString RequestKey(ReadOnlyMemory<byte> key) =>
+    public ByteString RequestKey(TikvBytes key) =>
         RequestLimits.CheckKey(key.Span) is { } complaint ? throw new InvalidRequestException(complaint) : Keys.ToRequestKey(key.Span);
 
     /// <summary>Sends requests about keys, grouped by region, and repeats each request until it succeeds.</summary>

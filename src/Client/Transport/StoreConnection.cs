@@ -53,6 +53,8 @@ internal sealed class StoreConnection : IAsyncDisposable
         (_connector, _address, _options, _callers, _isPipelined) = (connector, address, options, callers, isPipelined);
         _connection = new GrpcConnection(connector, address);
         _watchInterval = options.SilenceTimeout / NodeSilence.ChecksPerTimeout;
+        // The stream serves all calls, so it must not inherit the trace of the first one.
+        using var detached = ExecutionContext.SuppressFlow();
         _watch = new Timer(static self => ((StoreConnection)self!).CheckSilence(), this, Timeout.Infinite, Timeout.Infinite);
         _running = Task.Run(RunAsync);
     }

@@ -3,7 +3,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>Scans all keys of a load again and again, each time at a new timestamp.</summary>
-internal sealed class ScanLoad(TransactionApi client, int keys)
+internal sealed class ScanLoad(ITransactionClient client, int keys)
 {
     /// <summary>The largest number of keys that an async commit can have.</summary>
     private const int KeysOfTransaction = 256;
@@ -39,7 +39,7 @@ internal sealed class ScanLoad(TransactionApi client, int keys)
             throw new InvalidOperationException($"a scan found {found} of {keys} keys");
     }
 
-    private static async Task PutAsync(Transaction transaction, int first, int end, int valueBytes, CancellationToken cancellation)
+    private static async Task PutAsync(ITransaction transaction, int first, int end, int valueBytes, CancellationToken cancellation)
     {
         for (var i = first; i < end; i++)
         {

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Bench;
 
 /// <summary>Runs transactions that each write the same number of keys: with random values, or with the previous value plus one.</summary>
 /// <param name="apart">Whether each key of a transaction has a range of its own, so that regions can be split between them.</param>
-internal sealed class TxnLoad(TransactionApi client, int writes, bool pessimistic, bool increments, bool apart)
+internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessimistic, bool increments, bool apart)
 {
     /// <summary>The length of a value that is incremented.</summary>
     public const int CounterBytes = sizeof(long);

@@ -66,7 +66,7 @@ internal static partial class BenchCommand
         var client = tikv.Transactions;
         var load = new ScanLoad(client, parsed.GetValue(_keyCount));
         // Taken at the first read, when all keys are stored.
-        var snapshot = new Lazy<Task<Snapshot>>(() => client.SnapshotAsync(cancellation));
+        var snapshot = new Lazy<Task<ISnapshot>>(() => client.SnapshotAsync(cancellation));
         return await Run(
             parsed, cancellation, "get from a snapshot", (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
             (_, _, _) => async (key, _, c) => await (await snapshot.Value).GetAsync(key, c));

@@ -76,8 +76,8 @@ internal static partial class BenchCommand
     /// <param name="after">Completes the result after the load.</param>
     private static Task<int> Run(
         ParseResult parsed, CancellationToken cancellation, string workload,
-        Func<RawApi, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
-        Func<RawApi, AdminApi, int, LoadGenerator.Operation> operation, Func<LoadResult, Task>? after = null) =>
+        Func<IRawClient, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
+        Func<IRawClient, AdminApi, int, LoadGenerator.Operation> operation, Func<LoadResult, Task>? after = null) =>
         _common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {
             var (client, admin) = (tikv.Raw, tikv.Admin);
@@ -118,7 +118,7 @@ internal static partial class BenchCommand
             return result is { Latencies.Count: > 0, Increments: null or { IsRight: true } } ? ExitCode.Done : ExitCode.Failed;
         });
 
-    private static async Task PrefillAsync(RawApi client, LoadOptions options, Action<int> progress, CancellationToken cancellation)
+    private static async Task PrefillAsync(IRawClient client, LoadOptions options, Action<int> progress, CancellationToken cancellation)
     {
         const int Batch = 512;
         var random = new Random(0);

@@ -69,7 +69,7 @@ internal sealed class CommonOptions
     }
 
     /// <summary>Runs a command that needs only raw keys.</summary>
-    public Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<RawApi, Output, Task<int>> run) =>
+    public Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<IRawClient, Output, Task<int>> run) =>
         WithTikv(parsed, cancellation, (tikv, output) => run(tikv.Raw, output));
 
     /// <summary>Runs a command with a client that is closed when the command ends.</summary>
@@ -94,7 +94,7 @@ internal sealed class CommonOptions
         TikvClient.ConnectAsync(Endpoints(parsed), Options(parsed), cancellation);
 
     /// <summary>Creates a client for commands that work without PD.</summary>
-    public TikvClient ForNodes(ParseResult parsed) => TikvClient.ForNodes(Endpoints(parsed), Options(parsed));
+    public TikvClient ForNodes(ParseResult parsed) => new TikvClient(Endpoints(parsed), Options(parsed));
 
     public TimeSpan Timeout(ParseResult parsed) => TimeSpan.FromSeconds(parsed.GetValue(_timeout));
 

@@ -20,7 +20,7 @@ internal static class ConfigCommand
             "set", "Change a setting at once; PD remembers it\n\nExample: ./tkv ctl config set region-schedule-limit 8") { name, value };
         set.SetAction((parsed, cancellation) => common.WithAdmin(
             parsed, cancellation, (admin, _) =>
-                admin.ChangeSettingAsync(parsed.GetRequiredValue(name), parsed.GetValue(value) ?? "", cancellation: cancellation)));
+                admin.ChangeSettingAsync(parsed.GetRequiredValue(name), parsed.GetValue(value) ?? "", cancellationToken: cancellation)));
         var show = new Command("show", "Show the settings that can be changed, and their values\n\nExample: ./tkv ctl config show");
         show.SetAction((parsed, cancellation) => common.WithAdmin(
             parsed, cancellation, async (admin, output) => Print(output, await admin.GetSettingsAsync(0, cancellation))));

@@ -68,7 +68,7 @@ internal static class RawCommand
         command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
         {
             await client.BatchDeleteAsync(
-                [.. parsed.GetRequiredValue(keys).Select(k => (ReadOnlyMemory<byte>)_keys.Parse(parsed, "KEY", k))], cancellation);
+                [.. parsed.GetRequiredValue(keys).Select(k => (TikvBytes)_keys.Parse(parsed, "KEY", k))], cancellation);
             return Done(output);
         }));
         return command;
@@ -228,7 +228,7 @@ internal static class RawCommand
         return command;
     }
 
-    private static Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<RawApi, Output, Task<int>> run) =>
+    private static Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<IRawClient, Output, Task<int>> run) =>
         _common.WithClient(parsed, cancellation, run);
 
     private static Argument<string> KeyArgument(string name) => new(name);

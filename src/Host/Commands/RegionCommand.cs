@@ -206,7 +206,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                 + "Example: ./tkv ctl region split user:5000 user:7000") { starts, txn };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
         {
-            var wanted = parsed.GetRequiredValue(starts).Select(text => (ReadOnlyMemory<byte>)keys.Parse(parsed, "KEY", text)).ToList();
+            var wanted = parsed.GetRequiredValue(starts).Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text)).ToList();
             Print(
                 await admin.SplitRegionsAsync(wanted, parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw, cancellation),
                 parsed, output);

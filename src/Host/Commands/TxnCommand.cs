@@ -152,7 +152,7 @@ internal static class TxnCommand
     }
 
     private static TxnSession Session(
-        ParseResult parsed, TransactionApi client, Output output, string operations = TxnSession.Operations) =>
+        ParseResult parsed, ITransactionClient client, Output output, string operations = TxnSession.Operations) =>
         new(client, output, text => _keys.Parse(parsed, "word", text), bytes => _keys.Format(parsed, bytes), operations);
 
     private static Task<int> WithSession(ParseResult parsed, CancellationToken cancellation, Func<TxnSession, Task> run) =>
@@ -162,7 +162,7 @@ internal static class TxnCommand
             await run(session);
         });
 
-    private static async Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<TransactionApi, Output, Task> run)
+    private static async Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<ITransactionClient, Output, Task> run)
     {
         await using var tikv = await _common.ConnectAsync(parsed, cancellation);
         var client = tikv.Transactions;

@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Commands;
 /// <param name="format">Converts a key or value to text.</param>
 /// <param name="operations">The operations that the message about an unknown one lists.</param>
 internal sealed partial class TxnSession(
-    TransactionApi client, Output output, Func<string, byte[]> parse, Func<byte[], string> format,
+    ITransactionClient client, Output output, Func<string, byte[]> parse, Func<byte[], string> format,
     string operations = TxnSession.Operations)
     : IAsyncDisposable
 {
@@ -23,7 +23,7 @@ internal sealed partial class TxnSession(
     /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations that follow must not
     /// run outside of it.
     /// </summary>
-    private Transaction? _begun;
+    private ITransaction? _begun;
 
     public bool HasBegun => _begun is not null;
 

@@ -18,7 +18,7 @@ internal sealed class ImportSplitter(AdminApi admin, Output output, TimeSpan pat
         try
         {
             // The regions of an earlier attempt hold data by now, so they stay where they are.
-            var starts = new List<ReadOnlyMemory<byte>>();
+            var starts = new List<TikvBytes>();
             foreach (var key in keys)
             {
                 if (await admin.GetRegionOfKeyAsync(key, cancellation) is not { } region || !region.StartKey.AsSpan().SequenceEqual(key))
@@ -39,7 +39,7 @@ internal sealed class ImportSplitter(AdminApi admin, Output output, TimeSpan pat
         }
     }
 
-    private async Task ScatterAsync(List<ReadOnlyMemory<byte>> starts, CancellationToken cancellation)
+    private async Task ScatterAsync(List<TikvBytes> starts, CancellationToken cancellation)
     {
         var ids = new HashSet<ulong>();
         foreach (var start in starts)
@@ -55,7 +55,7 @@ internal sealed class ImportSplitter(AdminApi admin, Output output, TimeSpan pat
         }
 
         await UntilAsync(
-            async () => !(await admin.ListOperatorsAsync(cancellation: cancellation)).Any(o => ids.Contains(o.RegionId)),
+            async () => !(await admin.ListOperatorsAsync(cancellationToken: cancellation)).Any(o => ids.Contains(o.RegionId)),
             "some are still moving", cancellation);
     }
 

@@ -47,7 +47,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     /// Returns the transaction API of the shared client. Connects at the first call; after a failure the next call tries again.
     /// </summary>
     /// <exception cref="TikvException">PD cannot be reached.</exception>
-    public async Task<TransactionApi> TransactionsAsync()
+    public async Task<ITransactionClient> TransactionsAsync()
     {
         Task<TikvClient> connecting;
         lock (_gate)

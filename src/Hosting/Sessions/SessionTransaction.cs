@@ -12,7 +12,7 @@ namespace TiKvActors.Hosting.Sessions;
 /// </summary>
 /// <param name="name">The name of the session.</param>
 /// <param name="maxResponseBytes">The largest response that can reach the caller.</param>
-internal sealed class SessionTransaction(Transaction transaction, string name, long maxResponseBytes)
+internal sealed class SessionTransaction(ITransaction transaction, string name, long maxResponseBytes)
 {
     private const int DefaultScanLimit = 256;
     private const int FieldOverheadBytes = 8;
@@ -167,7 +167,7 @@ internal sealed class SessionTransaction(Transaction transaction, string name, l
         }
     }
 
-    private static List<ReadOnlyMemory<byte>> KeysOf(IEnumerable<ByteString> keys) => [.. keys.Select(key => key.Memory)];
+    private static List<TikvBytes> KeysOf(IEnumerable<ByteString> keys) => [.. keys.Select(key => key.Memory)];
 
     private static void Fill(RepeatedField<TxnValue> values, IEnumerable<ByteString> keys, IEnumerable<byte[]?> found) =>
         values.Add(keys.Zip(found, (key, value) => new TxnValue

@@ -3,7 +3,6 @@ using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
-using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
@@ -23,9 +22,8 @@ internal sealed class ActorClient : ITransport
     private static readonly ConcurrentDictionary<string, ActorSystem> _nodes = new();
 
     /// <param name="endpoints">The addresses (HOST:PORT) at which the nodes serve the actor protocol.</param>
-    public static async Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions? options = null) =>
-        new(await ClusterConnection.OpenAsync(
-            Endpoint.ParseList(endpoints), _ => new ActorClient(), options ?? new TikvClientOptions(), default));
+    public static Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions? options = null) => TikvClient.OpenAsync(
+        () => new TikvClient((options ?? new TikvClientOptions()) with { Endpoints = endpoints }, _ => new ActorClient()), default);
 
     public static void Started(int port, ActorSystem system) => _nodes[$"127.0.0.1:{port}"] = system;
 

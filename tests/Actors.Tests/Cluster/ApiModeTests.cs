@@ -51,7 +51,7 @@ public sealed class ApiModeTests
         Assert.Equal("2", Text(await again.GetAsync(Bytes("a"))));
     }
 
-    private static async Task EverythingIsThereAsync(RawApi client, bool hasTtl)
+    private static async Task EverythingIsThereAsync(IRawClient client, bool hasTtl)
     {
         Assert.Equal("1", Text(await client.GetAsync(Bytes("a"))));
         Assert.Null(await client.GetAsync(Bytes("gone")));

@@ -74,7 +74,7 @@ public sealed class BankTests
         Assert.Empty(split.Errors);
     }
 
-    private static async Task<bool> TryTransferAsync(TransactionApi client, Random random, bool isPessimistic)
+    private static async Task<bool> TryTransferAsync(ITransactionClient client, Random random, bool isPessimistic)
     {
         var (from, to) = (random.Next(Accounts), random.Next(Accounts));
         if (from == to)
@@ -102,7 +102,7 @@ public sealed class BankTests
     }
 
     /// <summary>Opens a stale snapshot, or a current one that is read from leaders or other replicas.</summary>
-    private static async Task<Snapshot> SnapshotAsync(TransactionApi client, Random random, ulong opened)
+    private static async Task<ISnapshot> SnapshotAsync(ITransactionClient client, Random random, ulong opened)
     {
         if (random.Next(3) == 0 && await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4))) is var stale
             && stale.Timestamp > opened)
@@ -110,7 +110,7 @@ public sealed class BankTests
         return await client.SnapshotAsync(new SnapshotOptions { ReplicaRead = (ReplicaRead)random.Next(3) });
     }
 
-    private static async Task<int> SumAsync(Snapshot snapshot)
+    private static async Task<int> SumAsync(ISnapshot snapshot)
     {
         var sum = 0;
         await foreach (var (_, value) in snapshot.ScanAsync(Account(0), Account(99)))

@@ -191,7 +191,7 @@ public sealed class GarbageCollectionTests
 
     private static byte[] Key(int number) => Encoding.ASCII.GetBytes($"key:{number:D3}");
 
-    private static Task WriteAsync(TransactionApi client, string version) => client.RunAsync(async transaction =>
+    private static Task WriteAsync(ITransactionClient client, string version) => client.RunAsync(async transaction =>
     {
         for (var i = 0; i < Keys; i++)
             await transaction.PutAsync(Key(i), Encoding.ASCII.GetBytes(version));

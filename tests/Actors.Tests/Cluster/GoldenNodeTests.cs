@@ -114,7 +114,7 @@ public sealed class GoldenNodeTests
         Assert.InRange(allocated.Id, 2001ul, ulong.MaxValue);
     }
 
-    private static async Task<string?> GetAsync(RawApi client, string key) =>
+    private static async Task<string?> GetAsync(IRawClient client, string key) =>
         await client.GetAsync(Bytes(key)) is { } value ? Encoding.UTF8.GetString(value) : null;
 
     private static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);

@@ -18,7 +18,7 @@ public sealed class KeyspaceRegionTests
         var far = await admin.CreateKeyspaceAsync("far");
         // Clients can use the keyspace at once, even if it does not have its own regions yet.
         await using var tikvOfClient = await ActorClient.ConnectAsync(
-            $"127.0.0.1:{cluster.Node(1).Port}", new TikvClientOptions { Keyspace = new(far.Id) });
+            $"127.0.0.1:{cluster.Node(1).Port}", new TikvClientOptions { Keyspace = "far" });
         var client = tikvOfClient.Raw;
         await client.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
         await HasRegionsAsync(

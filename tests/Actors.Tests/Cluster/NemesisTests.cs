@@ -98,7 +98,7 @@ public sealed class NemesisTests
     private static byte[] Key(int counter) => Encoding.UTF8.GetBytes($"c{counter}");
 
     private static async Task CountAsync(
-        RawApi client, int counter, ConcurrentDictionary<int, (int Acknowledged, int Unknown)> counts, CancellationToken stop)
+        IRawClient client, int counter, ConcurrentDictionary<int, (int Acknowledged, int Unknown)> counts, CancellationToken stop)
     {
         while (!stop.IsCancellationRequested)
         {
@@ -107,7 +107,7 @@ public sealed class NemesisTests
                 var before = await client.GetAsync(Key(counter), CancellationToken.None);
                 var after = (before is null ? 0 : int.Parse(Encoding.UTF8.GetString(before))) + 1;
                 var result = await client.CompareAndSwapAsync(
-                    Key(counter), before, Encoding.UTF8.GetBytes($"{after}"), cancellation: CancellationToken.None);
+                    Key(counter), before, Encoding.UTF8.GetBytes($"{after}"), cancellationToken: CancellationToken.None);
                 if (result.Swapped)
                     counts.AddOrUpdate(counter, (1, 0), (_, c) => (c.Acknowledged + 1, c.Unknown));
             }

@@ -82,7 +82,7 @@ public sealed class OverloadTests
             clients.Add(
                 await ActorClient.ConnectAsync(endpoints, new TikvClientOptions { CallTimeout = _patience, ConnectTimeout = _patience }));
         await Task.WhenAll(Enumerable.Range(0, Requests).Select(i => clients[i % clients.Count].Raw.PutAsync(Key(i), Key(i))));
-        var values = await clients[0].Raw.BatchGetAsync([.. Enumerable.Range(0, Requests).Select(i => (ReadOnlyMemory<byte>)Key(i))]);
+        var values = await clients[0].Raw.BatchGetAsync([.. Enumerable.Range(0, Requests).Select(i => (TikvBytes)Key(i))]);
         Assert.Equal(Enumerable.Range(0, Requests).Select(Key), values);
         await QueuesAreWithinTheirBoundsAsync(cluster);
         foreach (var client in clients)

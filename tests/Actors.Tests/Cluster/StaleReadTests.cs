@@ -22,7 +22,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
     private TestCluster _cluster = shared.Cluster;
     private TikvClient _tikv = null!;
 
-    private TransactionApi Transactions => _tikv.Transactions;
+    private ITransactionClient Transactions => _tikv.Transactions;
 
     public async Task InitializeAsync() => _tikv = await ActorClient.ConnectAsync($"127.0.0.1:{_cluster.Node(1).Port}");
 

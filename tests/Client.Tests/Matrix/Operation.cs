@@ -42,7 +42,7 @@ internal sealed record Operation(
             cluster => Assert.Equal((null, null), (cluster.Value("a"), cluster.Value("x")))),
         new("compare-and-swap", 1, true, true, async (connection, c) =>
         {
-            var client = new RawApi(connection);
+            var client = new RawClient(connection);
             var result = await client.CompareAndSwapAsync("a".B(), "old-a".B(), "new".B(), null, c).ConfigureAwait(false);
             Assert.Equal((true, "old-a"), (result.Swapped, result.Previous.S()));
         }, cluster => Assert.Equal("new", cluster.Value("a"))),
@@ -88,16 +88,16 @@ internal sealed record Operation(
 
     public override string ToString() => Name;
 
-    private static Operation Read(string name, int regions, Func<RawApi, CancellationToken, Task> invoke) =>
-        new(name, regions, false, false, (connection, c) => invoke(new RawApi(connection), c), _ => { });
+    private static Operation Read(string name, int regions, Func<IRawClient, CancellationToken, Task> invoke) =>
+        new(name, regions, false, false, (connection, c) => invoke(new RawClient(connection), c), _ => { });
 
-    private static Operation Write(string name, int regions, Func<RawApi, CancellationToken, Task> invoke, Action<FakeCluster> check) =>
-        new(name, regions, true, false, (connection, c) => invoke(new RawApi(connection), c), check);
+    private static Operation Write(string name, int regions, Func<IRawClient, CancellationToken, Task> invoke, Action<FakeCluster> check) =>
+        new(name, regions, true, false, (connection, c) => invoke(new RawClient(connection), c), check);
 
-    private static Operation Snapshot(string name, int regions, Func<Snapshot, CancellationToken, Task> invoke) =>
+    private static Operation Snapshot(string name, int regions, Func<ISnapshot, CancellationToken, Task> invoke) =>
         new(name, regions, false, false, async (connection, c) =>
         {
-            var snapshot = await new TransactionApi(new TxnCluster(connection)).SnapshotAsync(c).ConfigureAwait(false);
+            var snapshot = await new TransactionClient(new TxnCluster(connection)).SnapshotAsync(c).ConfigureAwait(false);
             await invoke(snapshot, c).ConfigureAwait(false);
         }, _ => { })
         { Transaction = [] };
@@ -105,7 +105,7 @@ internal sealed record Operation(
     private static Operation Commit(string name, int regions, string[] keys, TransactionOptions? options = null) =>
         new(name, regions, true, false, async (connection, c) =>
         {
-            var transaction = await new TransactionApi(new TxnCluster(connection)).BeginAsync(options, c).ConfigureAwait(false);
+            var transaction = await new TransactionClient(new TxnCluster(connection)).BeginAsync(options, c).ConfigureAwait(false);
             await using var _ = transaction.ConfigureAwait(false);
             foreach (var key in keys)
                 await transaction.PutAsync(key.B(), "new".B(), c).ConfigureAwait(false);
@@ -113,7 +113,7 @@ internal sealed record Operation(
         }, _ => { })
         { Transaction = keys };
 
-    private static Task<string> KeysAsync(RawApi client, bool reverse, CancellationToken cancellation) =>
+    private static Task<string> KeysAsync(IRawClient client, bool reverse, CancellationToken cancellation) =>
         KeysAsync(client.ScanAsync(default, default, new ScanOptions { Reverse = reverse }, cancellation));
 
     private static async Task<string> KeysAsync(IAsyncEnumerable<Pair> pairs)

@@ -195,7 +195,7 @@ public class LockTests
     [Fact]
     public async Task Locks_of_a_dead_client_are_resolved_at_once_and_together()
     {
-        var keys = Enumerable.Range(0, 30).Select(i => (ReadOnlyMemory<byte>)$"{(i % 2 == 0 ? "k" : "n")}{i}".B()).ToList();
+        var keys = Enumerable.Range(0, 30).Select(i => (TikvBytes)$"{(i % 2 == 0 ? "k" : "n")}{i}".B()).ToList();
         await LockAndDieAsync(keys);
         await using var tikv = await _cluster.ConnectAsync();
         await using var next = await tikv.Transactions.BeginAsync(_pessimistic);
@@ -363,7 +363,7 @@ public class LockTests
             && back.StartVersion == other.StartTimestamp && back.Keys.Contains(_cluster.TxnKey("a"))
                 ? late.Task : Task.FromResult<IRegionResponse?>(null);
         await Assert.ThrowsAsync<LockTimeoutException>(() => other.LockAsync(["a".B(), "x".B()], TimeSpan.Zero));
-        var again = other.LockAsync([.. new[] { "a".B(), "b".B() }.Take(keys).Select(key => (ReadOnlyMemory<byte>)key)], TimeSpan.Zero);
+        var again = other.LockAsync([.. new[] { "a".B(), "b".B() }.Take(keys).Select(key => (TikvBytes)key)], TimeSpan.Zero);
         late.SetResult(null);
         await again;
         await Assert.ThrowsAsync<LockTimeoutException>(() => holder.LockAsync("a".B(), TimeSpan.Zero));
@@ -473,7 +473,7 @@ public class LockTests
     };
 
     /// <returns>The start timestamp of the transaction. Its locks have expired.</returns>
-    private async Task<ulong> LockAndDieAsync(IReadOnlyList<ReadOnlyMemory<byte>> keys)
+    private async Task<ulong> LockAndDieAsync(IReadOnlyList<TikvBytes> keys)
     {
         var client = await _cluster.ConnectAsync();
         var transaction = await client.Transactions.BeginAsync(_pessimistic);

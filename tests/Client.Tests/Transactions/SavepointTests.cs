@@ -59,7 +59,7 @@ public class SavepointTests
         for (var round = 0; round < 200; round++)
         {
             await using var transaction = await client.BeginAsync();
-            var marks = new Stack<(Transaction.Savepoint Savepoint, IReadOnlyList<string?> State)>();
+            var marks = new Stack<(Savepoint Savepoint, IReadOnlyList<string?> State)>();
             for (var step = 0; step < 60; step++)
             {
                 var key = $"{(char)('a' + random.Next(5))}".B();
@@ -88,9 +88,9 @@ public class SavepointTests
         }
     }
 
-    private static async Task<IReadOnlyList<string?>> StateAsync(Transaction transaction) =>
-        [.. (await transaction.BatchGetAsync([.. "abcde".Select(c => (ReadOnlyMemory<byte>)$"{c}".B())])).Select(v => v.S())];
+    private static async Task<IReadOnlyList<string?>> StateAsync(ITransaction transaction) =>
+        [.. (await transaction.BatchGetAsync([.. "abcde".Select(c => (TikvBytes)$"{c}".B())])).Select(v => v.S())];
 
-    private static async Task<IReadOnlyList<string?>> ReadAsync(Transaction transaction) =>
+    private static async Task<IReadOnlyList<string?>> ReadAsync(ITransaction transaction) =>
         [.. (await transaction.BatchGetAsync(["a".B(), "b".B(), "kept".B()])).Select(v => v.S())];
 }

@@ -239,7 +239,7 @@ public class TransactionTests
         await using var tikv = await _cluster.ConnectAsync(callTimeout: TimeSpan.FromMinutes(5));
         var client = tikv.Transactions;
         var options = new TransactionOptions { Pessimistic = pessimistic };
-        async Task Add(Transaction transaction)
+        async Task Add(ITransaction transaction)
         {
             foreach (var key in new[] { "a", "x" })
             {

@@ -60,7 +60,7 @@ public sealed class SessionBankTests(ITestOutputHelper print)
 
             var end = await client.SnapshotAsync();
             var balances = await end.BatchGetAsync(
-                [.. Enumerable.Range(0, Accounts).Select(a => (ReadOnlyMemory<byte>)Key(a).ToByteArray())]);
+                [.. Enumerable.Range(0, Accounts).Select(a => (TikvBytes)Key(a).ToByteArray())]);
             Assert.Equal(_told, balances.Select(balance => BitConverter.ToInt64(balance)));
             Assert.True(_asked > 0);
         }

@@ -24,10 +24,10 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
         new() { ConnectTimeout = TimeSpan.FromMinutes(5), CallTimeout = TimeSpan.FromMinutes(5) };
 
     /// <summary>The first key of each region but the first one.</summary>
-    private readonly List<ReadOnlyMemory<byte>> _keys =
+    private readonly List<TikvBytes> _keys =
     [
         .. Enumerable.Range(1, regions - 1)
-            .Select(i => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(i.ToString("D8", CultureInfo.InvariantCulture))),
+            .Select(i => (TikvBytes)Encoding.ASCII.GetBytes(i.ToString("D8", CultureInfo.InvariantCulture))),
     ];
 
     public async Task RunAsync(CancellationToken cancellation)

@@ -268,7 +268,7 @@ internal sealed class StopsRun : IAsyncDisposable
     /// <returns>Null if the node doesn't accept connections yet.</returns>
     private static async Task<Protocol.ClusterStateResponse?> ShowAsync(NodeProcess node, CancellationToken cancellation)
     {
-        await using var client = TikvClient.ForNodes(node.PdAddress);
+        await using var client = new TikvClient(node.PdAddress);
         try
         {
             return await client.Admin.GetNodesAsync(cancellation);
@@ -375,7 +375,7 @@ internal sealed class StopsRun : IAsyncDisposable
         public static byte[] Key(int number) => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"stops-{number:D4}"));
     }
 
-    private sealed class Writer(RawApi client, int seed) : Worker
+    private sealed class Writer(IRawClient client, int seed) : Worker
     {
         private readonly Random _random = new(seed);
 
@@ -386,7 +386,7 @@ internal sealed class StopsRun : IAsyncDisposable
         }
     }
 
-    private sealed class Reader(RawApi client, int seed) : Worker
+    private sealed class Reader(IRawClient client, int seed) : Worker
     {
         private readonly Random _random = new(seed);
 

@@ -85,7 +85,7 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
         await Task.WhenAll(open);
     }
 
-    private Worker WorkerOf(int number, RawApi client) =>
+    private Worker WorkerOf(int number, IRawClient client) =>
         new(new RecordingClient(client, history, number), load.RandomOf(number), load.Keys, load.PrefixOf(number));
 
     private sealed class Worker(RecordingClient client, Random random, int keys, string valuePrefix)

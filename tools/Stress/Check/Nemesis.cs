@@ -295,7 +295,7 @@ internal sealed class Nemesis(
         try
         {
             foreach (var name in _shuffleSchedulers)
-                await tikv.Admin.ChangeSchedulerAsync(new Scheduler { Name = name }, SchedulerChange.Add, cancellation: cancellation);
+                await tikv.Admin.ChangeSchedulerAsync(new Scheduler { Name = name }, SchedulerChange.Add, cancellationToken: cancellation);
             await Task.Delay(fault.Length, cancellation);
         }
         finally
@@ -323,8 +323,8 @@ internal sealed class Nemesis(
             {
                 var schedulers = (await admin.ListSchedulersAsync(cancellation)).Schedulers.Select(s => s.Scheduler);
                 foreach (var scheduler in schedulers.Where(s => _shuffleSchedulers.Contains(s.Name)))
-                    await admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Remove, cancellation: cancellation);
-                return await admin.ListOperatorsAsync(withEnded: true, cancellation: cancellation);
+                    await admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Remove, cancellationToken: cancellation);
+                return await admin.ListOperatorsAsync(withEnded: true, cancellationToken: cancellation);
             }
             catch (TikvException e)
             {

@@ -3,9 +3,9 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// A <see cref="RawApi"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged. Thread-safe.
+/// A <see cref="IRawClient"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged. Thread-safe.
 /// </summary>
-public sealed class RecordingClient(RawApi client, HistoryWriter history, int number)
+public sealed class RecordingClient(IRawClient client, HistoryWriter history, int number)
 {
     private readonly CallRecorder _recorder = new(history, number);
 
@@ -54,7 +54,7 @@ public sealed class RecordingClient(RawApi client, HistoryWriter history, int nu
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(IReadOnlyList<byte[]> keys) => _recorder.RunAsync(
         HistoryKind.BatchGet,
         json => HistoryWriter.WriteTexts(json, "keys", keys),
-        () => client.BatchGetAsync([.. keys.Select(k => (ReadOnlyMemory<byte>)k)]),
+        () => client.BatchGetAsync([.. keys.Select(k => (TikvBytes)k)]),
         (json, values) => HistoryWriter.WriteTexts(json, "values", values));
 
     /// <param name="limit">At least 1.</param>

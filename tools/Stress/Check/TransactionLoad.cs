@@ -28,10 +28,10 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
         await CheckLoad.TolerateAsync(() => WorkerOf(client, 0).AuditAsync(TimeSpan.Zero));
     }
 
-    private Worker WorkerOf(TransactionApi client, int number) =>
+    private Worker WorkerOf(ITransactionClient client, int number) =>
         new(client, new CallRecorder(history, number), load.RandomOf(number), load.Keys, load.PrefixOf(number));
 
-    private sealed class Worker(TransactionApi client, CallRecorder recorder, Random random, int keys, string valuePrefix)
+    private sealed class Worker(ITransactionClient client, CallRecorder recorder, Random random, int keys, string valuePrefix)
     {
         private int _lastValue;
 
@@ -52,7 +52,7 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
         /// <param name="age">The age of the snapshot. One that reads the past may miss what was committed before the read.</param>
         public Task AuditAsync(TimeSpan age)
         {
-            ReadOnlyMemory<byte>[] all = [.. Enumerable.Range(0, keys).Select(k => (ReadOnlyMemory<byte>)CheckLoad.Key(k))];
+            TikvBytes[] all = [.. Enumerable.Range(0, keys).Select(k => (TikvBytes)CheckLoad.Key(k))];
             var replicas = new SnapshotOptions { ReplicaRead = (ReplicaRead)random.Next(3) };
             return recorder.RunAsync(
                 HistoryKind.Transaction,
@@ -72,7 +72,7 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
         private async Task TransferAsync()
         {
             var accounts = Enumerable.Range(0, 1 + random.Next(MaxAccounts)).Select(_ => random.Next(keys)).Distinct()
-                .Select(k => (ReadOnlyMemory<byte>)CheckLoad.Key(k)).ToArray();
+                .Select(k => (TikvBytes)CheckLoad.Key(k)).ToArray();
             var isPessimistic = random.Next(2) == 0;
             var isLocked = isPessimistic || random.Next(3) == 0;
             var began = HistoryWriter.Now;

@@ -9,12 +9,13 @@ public sealed partial class AdminApi
     /// Returns everything that is stored for a transactional key, for debugging: its lock, write records and values, newest first.
     /// </summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
-    public async Task<MvccInfo> GetMvccAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
+    public async Task<MvccInfo> GetMvccAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
+        var call = Start("reading the versions of a key", cancellationToken);
+        await _cluster.ConnectAsync(call).ConfigureAwait(false);
         var requestKey = RequestKey(_cluster.TxnKeys, key);
         var response = await _cluster.TxnRouter.SendAsync<MvccGetByKeyResponse>(
-            Start("reading the versions of a key", cancellation), requestKey,
-            () => new MvccGetByKeyRequest { Key = requestKey }).ConfigureAwait(false);
+            call, requestKey, () => new MvccGetByKeyRequest { Key = requestKey }).ConfigureAwait(false);
         return response.Info;
     }
 
@@ -23,13 +24,14 @@ public sealed partial class AdminApi
     /// everything that is stored for that key. This is slow, because it reads all records.
     /// </summary>
     public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindMvccAsync(
-        ulong startTimestamp, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation = default)
+        ulong startTimestamp, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
+        await _cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
         var (next, end) = (_cluster.TxnKeys.ToRequestStart([]), _cluster.TxnKeys.ToRequestEnd([]));
         Call? ofRegion = null;
         while (true)
         {
-            var call = ofRegion ??= Start($"search for transaction {startTimestamp}", cancellation);
+            var call = ofRegion ??= Start($"search for transaction {startTimestamp}", cancellationToken);
             var region = await _cluster.TxnRouter.LocateAsync(call, next).ConfigureAwait(false);
             var found = await _cluster.TxnRouter.TryAsync<MvccGetByStartTsResponse>(
                 call, region, () => new MvccGetByStartTsRequest { StartTs = startTimestamp }).ConfigureAwait(false);

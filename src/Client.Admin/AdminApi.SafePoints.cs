@@ -20,10 +20,10 @@ public sealed partial class AdminApi
     /// <summary>
     /// Returns both safe points, the barriers that have not expired, and the settings by which PD advances the safe points.
     /// </summary>
-    public async Task<GcStatus> GetGcStateAsync(CancellationToken cancellation = default)
+    public async Task<GcStatus> GetGcStateAsync(CancellationToken cancellationToken = default)
     {
-        var response = await _cluster.Pd.AskAsync<GetGCStateResponse>(
-            Start("reading the safe points", cancellation), () => new GetGCStateRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<GetGCStateResponse>(
+            Start("reading the safe points", cancellationToken), () => new GetGCStateRequest()).ConfigureAwait(false);
         return new GcStatus(
             response.GcState.TxnSafePoint, response.GcState.GcSafePoint, [.. response.GcState.GcBarriers],
             response.LifeTimeMillis == 0 ? null : TimeSpan.FromMilliseconds(response.LifeTimeMillis),
@@ -38,18 +38,18 @@ public sealed partial class AdminApi
     /// The target is below the current transaction safe point, or later than any timestamp that PD has issued.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePointAsync(ulong target, CancellationToken cancellation = default) =>
+    public Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
         ChangeAsync<AdvanceTxnSafePointResponse>(
-            "advancing the transactions' safe point", () => new AdvanceTxnSafePointRequest { Target = target }, cancellation);
+            "advancing the transactions' safe point", () => new AdvanceTxnSafePointRequest { Target = target }, cancellationToken);
 
     /// <summary>Advances the GC safe point, so that stores may remove the versions that only older reads need.</summary>
     /// <exception cref="ServerErrorException">
     /// The target is below the current GC safe point, or above the transaction safe point.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellation = default) =>
+    public Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
         ChangeAsync<AdvanceGCSafePointResponse>(
-            "advancing the GC safe point", () => new AdvanceGCSafePointRequest { Target = target }, cancellation);
+            "advancing the GC safe point", () => new AdvanceGCSafePointRequest { Target = target }, cancellationToken);
 
     /// <summary>
     /// Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong that time.
@@ -57,7 +57,7 @@ public sealed partial class AdminApi
     /// <param name="ttl">How long the barrier lasts, rounded up to whole seconds. Null: until it is deleted.</param>
     /// <exception cref="ServerErrorException">The timestamp is below the transaction safe point.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task SetGcBarrierAsync(string id, ulong timestamp, TimeSpan? ttl, CancellationToken cancellation = default) =>
+    public Task SetGcBarrierAsync(string id, ulong timestamp, TimeSpan? ttl, CancellationToken cancellationToken = default) =>
         ChangeAsync<SetGCBarrierResponse>(
             $"setting barrier {id}",
             () => new SetGCBarrierRequest
@@ -66,15 +66,15 @@ public sealed partial class AdminApi
                 BarrierTs = timestamp,
                 TtlSeconds = ttl is { } time ? (long)Math.Ceiling(time.TotalSeconds) : long.MaxValue,
             },
-            cancellation);
+            cancellationToken);
 
     /// <summary>Deletes a barrier.</summary>
     /// <returns>The deleted barrier. Null if there was none, or if an earlier attempt whose answer was lost has deleted it.</returns>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public async Task<GCBarrierInfo?> DeleteGcBarrierAsync(string id, CancellationToken cancellation = default)
+    public async Task<GCBarrierInfo?> DeleteGcBarrierAsync(string id, CancellationToken cancellationToken = default)
     {
         var response = await ChangeAsync<DeleteGCBarrierResponse>(
-            $"deletion of barrier {id}", () => new DeleteGCBarrierRequest { BarrierId = id }, cancellation).ConfigureAwait(false);
+            $"deletion of barrier {id}", () => new DeleteGCBarrierRequest { BarrierId = id }, cancellationToken).ConfigureAwait(false);
         return response.DeletedBarrierInfo;
     }
 }

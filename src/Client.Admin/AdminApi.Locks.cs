@@ -28,7 +28,7 @@ public sealed partial class AdminApi
     /// This call sends requests to every region.
     /// </summary>
     /// <param name="limit">The maximum number of locks to return; at least 1.</param>
-    public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(int limit, CancellationToken cancellation = default)
+    public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(int limit, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
         // The youngest lock comes first, so that it is removed when there are too many.
@@ -37,7 +37,7 @@ public sealed partial class AdminApi
         Call? ofPage = null;
         while (true)
         {
-            var call = ofPage ??= Start("listing the locks", cancellation);
+            var call = ofPage ??= Start("listing the locks", cancellationToken);
             var region = await RegionAtAsync(call, start).ConfigureAwait(false);
             var page = await _cluster.Router.TryAsync<ScanLockResponse>(call, region, () => new ScanLockRequest
             {
@@ -73,7 +73,7 @@ public sealed partial class AdminApi
     {
         while (true)
         {
-            var response = await _cluster.Pd.AskAsync<ScanRegionsResponse>(
+            var response = await AskPdAsync<ScanRegionsResponse>(
                 call, () => new ScanRegionsRequest { StartKey = regionKey, Limit = 1 }).ConfigureAwait(false);
             if (response.Regions is [var found] && CachedRegion.Create(_cluster.Keys, found.Region_, found.Leader) is { } region)
                 return region;

@@ -4,19 +4,19 @@ using TiKvActors.Routing;
 
 namespace TiKvActors.Client;
 
-/// <summary>
-/// Reads and writes raw keys, each one independently, without transactions. <see cref="TikvClient"/> describes timeouts and errors.
-/// Thread-safe.
-/// </summary>
-public sealed partial class RawApi
+/// <inheritdoc cref="IRawClient"/>
+internal sealed partial class RawClient(ClusterConnection cluster) : IRawClient
 {
-    private readonly ClusterConnection _cluster;
-    private readonly RegionRouter _router;
-    private readonly RawKeySpace _keys;
+    public ITikvSerializer Serializer => cluster.Environment.Options.Serializer;
 
-    internal RawApi(ClusterConnection cluster) => (_cluster, _router, _keys) = (cluster, cluster.Router, cluster.Keys);
+    private RegionRouter Router => cluster.Router;
 
-    private Call Start(Operation operation, CallKind kind, CancellationToken cancellation) => _cluster.Start(operation, kind, cancellation);
+    private RawKeySpace Keys => cluster.Keys;
+
+    private ClientTelemetry Telemetry => cluster.Environment.Telemetry;
+
+    private ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellationToken) =>
+        cluster.StartAsync(operation, kind, cancellationToken);
 
     private static void Check(string? complaint)
     {

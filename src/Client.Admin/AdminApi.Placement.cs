@@ -13,12 +13,12 @@ public sealed partial class AdminApi
     /// <summary>
     /// Lists the placement rules, which say how many replicas a key range has, and on which stores. The first one is the default.
     /// </summary>
-    public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(CancellationToken cancellation = default)
+    public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(CancellationToken cancellationToken = default)
     {
-        var call = Start("listing the placement rules", cancellation);
+        var call = Start("listing the placement rules", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
         var response =
-            await _cluster.Pd.AskAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest()).ConfigureAwait(false);
+            await AskPdAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest()).ConfigureAwait(false);
         return
         [
             .. response.Rules.Select(r => new PlacementRuleInfo(
@@ -34,24 +34,24 @@ public sealed partial class AdminApi
     /// The rule is not valid, contradicts another one, or there are not enough stores for it.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task SetPlacementRuleAsync(PlacementRule rule, CancellationToken cancellation = default) =>
+    public Task SetPlacementRuleAsync(PlacementRule rule, CancellationToken cancellationToken = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
-            $"change of placement rule {rule.Id}", () => new ChangePlacementRuleRequest { Rule = rule }, cancellation);
+            $"change of placement rule {rule.Id}", () => new ChangePlacementRuleRequest { Rule = rule }, cancellationToken);
 
     /// <summary>Removes a placement rule.</summary>
     /// <exception cref="ServerErrorException">There is no such rule.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task RemovePlacementRuleAsync(string id, CancellationToken cancellation = default) =>
+    public Task RemovePlacementRuleAsync(string id, CancellationToken cancellationToken = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
             $"removal of placement rule {id}", () => new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true },
-            cancellation);
+            cancellationToken);
 
     /// <summary>Converts a key range to region keys.</summary>
     /// <param name="start">Empty: the first raw or transactional key of the client's keyspace.</param>
     /// <param name="end">Exclusive. Empty: after the last of these keys.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
     /// <exception cref="InvalidRequestException">A key is too long.</exception>
-    public (ByteString Start, ByteString End) RegionRangeOf(ReadOnlyMemory<byte> start, ReadOnlyMemory<byte> end, KeyKind kind)
+    public (ByteString Start, ByteString End) RegionRangeOf(TikvBytes start, TikvBytes end, KeyKind kind)
     {
         KeySpace keys = kind == KeyKind.Transactional || KeyKind == KeyKind.Transactional ? _cluster.TxnKeys : _cluster.Keys;
         return (

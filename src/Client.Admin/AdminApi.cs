@@ -34,6 +34,10 @@ public sealed record RegionInfo(Protocol.Metapb.Region Region, byte[] StartKey, 
 /// <summary>
 /// Manages the stores, regions, keyspaces, safe points, PD members and nodes of a cluster, and returns timestamps. <see cref="TikvClient"/>
 /// describes timeouts and errors. Some calls work only with TiKvActors, because TiKV's PD has no gRPC method for them. Thread-safe.
+/// <para>
+/// The members that are not asynchronous need a client that has connected (<see cref="TikvClient.ConnectAsync"/>). Otherwise they throw an
+/// <see cref="InvalidOperationException"/>.
+/// </para>
 /// </summary>
 public sealed partial class AdminApi
 {
@@ -47,6 +51,9 @@ public sealed partial class AdminApi
     /// </summary>
     public KeyKind KeyKind => _cluster.KeyKind;
 
+    /// <summary>The cluster's id, which PD gave it when it was founded. 0 until the client has connected.</summary>
+    public ulong ClusterId => _cluster.Pd.ClusterId;
+
     /// <summary>The cluster's API mode, fixed when it was founded.</summary>
     public APIVersion ApiVersion => _cluster.Keys.ApiVersion;
 
@@ -56,20 +63,20 @@ public sealed partial class AdminApi
     private KeySpace Keys => KeyKind == KeyKind.Transactional ? _cluster.TxnKeys : _cluster.Keys;
 
     /// <summary>Lists the stores, without those that were removed.</summary>
-    public async Task<IReadOnlyList<Store>> ListStoresAsync(CancellationToken cancellation = default)
+    public async Task<IReadOnlyList<Store>> ListStoresAsync(CancellationToken cancellationToken = default)
     {
-        var response = await _cluster.Pd.AskAsync<GetAllStoresResponse>(
-            Start("listing the stores", cancellation), () => new GetAllStoresRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<GetAllStoresResponse>(
+            Start("listing the stores", cancellationToken), () => new GetAllStoresRequest()).ConfigureAwait(false);
         return response.Stores;
     }
 
     /// <summary>Returns the statistics of a store since its process started.</summary>
     /// <exception cref="ConnectionFailedException">The store does not answer.</exception>
-    public async Task<StoreStatistics> StoreStatisticsAsync(ulong storeId, CancellationToken cancellation = default)
+    public async Task<StoreStatistics> StoreStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
         var call = new Call(
             new Operation($"reading the statistics of store {storeId}"), CallKind.Read, _cluster.Environment.Options.AttemptTimeout,
-            _cluster.Environment, cancellation);
+            _cluster.Environment, cancellationToken);
         try
         {
             return await _cluster.Nodes.AskAsync<StoreStatistics>(
@@ -82,33 +89,33 @@ public sealed partial class AdminApi
     }
 
     /// <summary>Lists all regions in key order.</summary>
-    public async Task<IReadOnlyList<RegionInfo>> ListRegionsAsync(CancellationToken cancellation = default)
+    public async Task<IReadOnlyList<RegionInfo>> ListRegionsAsync(CancellationToken cancellationToken = default)
     {
-        var call = Start("listing the regions", cancellation);
+        var call = Start("listing the regions", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        var response = await _cluster.Pd.AskAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest()).ConfigureAwait(false);
         return [.. response.Regions.Select(r => Describe(r.Region_, r.Leader))];
     }
 
     /// <summary>Returns a region by its id.</summary>
     /// <returns>Null if PD knows no such region.</returns>
-    public async Task<RegionInfo?> GetRegionAsync(ulong regionId, CancellationToken cancellation = default)
+    public async Task<RegionInfo?> GetRegionAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
-        var call = Start($"looking up region {regionId}", cancellation);
+        var call = Start($"looking up region {regionId}", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        var response = await _cluster.Pd.AskAsync<GetRegionResponse>(call, () => new GetRegionByIDRequest { RegionId = regionId })
+        var response = await AskPdAsync<GetRegionResponse>(call, () => new GetRegionByIDRequest { RegionId = regionId })
             .ConfigureAwait(false);
         return response.Region is null ? null : Describe(response.Region, response.Leader);
     }
 
     /// <summary>Returns the region that holds a raw key.</summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
-    public async Task<RegionInfo?> GetRegionOfKeyAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default)
+    public async Task<RegionInfo?> GetRegionOfKeyAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        var call = Start("looking up a key's region", cancellation);
+        var call = Start("looking up a key's region", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
         var regionKey = Keys.ToRegionKey(RequestKey(Keys, key));
-        var response = await _cluster.Pd.AskAsync<GetRegionResponse>(call, () => new GetRegionRequest { RegionKey = regionKey })
+        var response = await AskPdAsync<GetRegionResponse>(call, () => new GetRegionRequest { RegionKey = regionKey })
             .ConfigureAwait(false);
         return response.Region is null ? null : Describe(response.Region, response.Leader);
     }
@@ -117,14 +124,14 @@ public sealed partial class AdminApi
     /// <returns>The resulting regions, in key order. If a region already begins at the key, only that region.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     /// <exception cref="UndeterminedException">The answer was lost: the region may have been split.</exception>
-    public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation = default) =>
-        SplitRegionAsync(key, KeyKind.Raw, cancellation);
+    public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        SplitRegionAsync(key, KeyKind.Raw, cancellationToken);
 
     /// <param name="kind">Whether the key is raw or transactional, for clusters that have both kinds.</param>
-    /// <inheritdoc cref="SplitRegionAsync(ReadOnlyMemory{byte}, CancellationToken)"/>
+    /// <inheritdoc cref="SplitRegionAsync(TikvBytes, CancellationToken)"/>
     public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(
-        ReadOnlyMemory<byte> key, KeyKind kind, CancellationToken cancellation = default) =>
-        SplitRegionsAsync([key], kind, cancellation);
+        TikvBytes key, KeyKind kind, CancellationToken cancellationToken = default) =>
+        SplitRegionsAsync([key], kind, cancellationToken);
 
     /// <summary>
     /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at up to 256 of them
@@ -136,10 +143,10 @@ public sealed partial class AdminApi
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
     /// <exception cref="UndeterminedException">Answers were lost: some of the regions may have been split.</exception>
     public async Task<IReadOnlyList<RegionInfo>> SplitRegionsAsync(
-        IReadOnlyList<ReadOnlyMemory<byte>> keys, KeyKind kind, CancellationToken cancellation = default)
+        IReadOnlyList<TikvBytes> keys, KeyKind kind, CancellationToken cancellationToken = default)
     {
         var operation = keys.Count == 1
-            ? new Operation("split of the region at key", keys[0])
+            ? new Operation("split of the region at key", keys[0].Memory)
             : new Operation("split of regions at", Count: keys.Count);
         await _cluster.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
         var isTransactional = kind == KeyKind.Transactional || KeyKind == KeyKind.Transactional;
@@ -154,7 +161,7 @@ public sealed partial class AdminApi
 
         return [.. regions.Values.OrderBy(r => r.StartKey, ByteStringOrder.Instance).Select(r => Describe(r, null))];
 
-        Call Begin() => _cluster.Start(operation, CallKind.ConditionalWrite, cancellation);
+        Call Begin() => _cluster.Start(operation, CallKind.ConditionalWrite, cancellationToken);
 
         async Task<IReadOnlyList<ShareItem>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> share)
         {
@@ -183,26 +190,35 @@ public sealed partial class AdminApi
     /// share requests.
     /// </summary>
     /// <returns>The upper bits are the milliseconds since 1970 UTC; the lower 18 bits are a counter.</returns>
-    public Task<ulong> GetTimestampAsync(CancellationToken cancellation = default) => GetTimestampsAsync(1, cancellation);
+    public Task<ulong> GetTimestampAsync(CancellationToken cancellationToken = default) => GetTimestampsAsync(1, cancellationToken);
 
     /// <summary>Returns several consecutive timestamps. See <see cref="GetTimestampAsync"/>.</summary>
     /// <param name="count">How many timestamps to return: 1 to 262,144.</param>
     /// <returns>The first timestamp. Each of the following ones is greater by 1.</returns>
     /// <exception cref="ArgumentOutOfRangeException"/>
-    public Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellation = default)
+    public Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, TimestampLayout.LogicalCount);
-        return _cluster.Timestamps.GetAsync(count, Start("getting a timestamp", cancellation));
+        return _cluster.GetTimestampsAsync(count, cancellationToken);
     }
 
-    private Task<TResponse> ChangeAsync<TResponse>(string what, Func<IPdRequest> build, CancellationToken cancellation)
-        where TResponse : class, IPdResponse =>
-        _cluster.Pd.ChangeAsync<TResponse>(_cluster.Start(new Operation(what), CallKind.IdempotentWrite, cancellation), build);
+    private async Task<TResponse> AskPdAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse
+    {
+        await _cluster.ConnectAsync(call).ConfigureAwait(false);
+        return await _cluster.Pd.AskAsync<TResponse>(call, build).ConfigureAwait(false);
+    }
 
-    private Call Start(string what, CancellationToken cancellation) => _cluster.Start(new Operation(what), CallKind.Read, cancellation);
+    private async Task<TResponse> ChangeAsync<TResponse>(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
+        where TResponse : class, IPdResponse
+    {
+        var call = await _cluster.StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        return await _cluster.Pd.ChangeAsync<TResponse>(call, build).ConfigureAwait(false);
+    }
 
-    private static ByteString RequestKey(KeySpace keys, ReadOnlyMemory<byte> key) =>
+    private Call Start(string what, CancellationToken cancellationToken) => _cluster.Start(new Operation(what), CallKind.Read, cancellationToken);
+
+    private static ByteString RequestKey(KeySpace keys, TikvBytes key) =>
         RequestLimits.CheckKey(key.Span) is { } complaint
             ? throw new InvalidRequestException(complaint)
             : keys.ToRequestKey(key.Span);

@@ -1,0 +1,12 @@
+namespace TiKvActors.Client;
+
+/// <summary>Adds administration to <see cref="TikvClient"/>.</summary>
+public static class TikvClientAdmin
+{
+    /// <param name="client">The client whose connections the calls use.</param>
+    extension(TikvClient client)
+    {
+        /// <summary>Manages the stores, regions, keyspaces, PD members and nodes of the cluster.</summary>
+        public AdminApi Admin => new(client.Cluster);
+    }
+}

@@ -1,0 +1,81 @@
+namespace TiKvActors.Client;
+
+/// <summary>
+/// Runs transactions over any keys of a cluster, with snapshot isolation. Transactional keys are separate from the keys of
+/// <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be open at the same time.
+/// Thread-safe.
+/// </summary>
+public interface ITransactionClient
+{
+    /// <summary>
+    /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with others, it runs again
+    /// with a new snapshot, until the call timeout is over. It does not run again if <paramref name="options"/> set its start timestamp.
+    /// Transactions of this client that have conflicted over the same key run one after the other.
+    /// <para>
+    /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may commit or roll back
+    /// by itself. After a commit, or if the outcome of a commit is unknown, it does not run again.
+    /// </para>
+    /// </summary>
+    /// <returns>The result of the run that was committed.</returns>
+    /// <exception cref="TxnRetryableException">The call timeout is over. This is the error of the last run.</exception>
+    /// <exception cref="UndeterminedException">
+    /// Everything was written, or nothing. The transaction does not run again, because it might then be written twice.
+    /// </exception>
+    Task<T> RunAsync<T>(
+        Func<ITransaction, Task<T>> body, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+
+    /// <inheritdoc cref="RunAsync{T}"/>
+    Task RunAsync(Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+
+    /// <summary>
+    /// Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another timestamp.
+    /// </summary>
+    Task<ITransaction> BeginAsync(TransactionOptions? options = null, CancellationToken cancellationToken = default);
+
+    /// <summary>Returns a snapshot of everything that is committed now. It does not show later commits.</summary>
+    Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default);
+
+    /// <inheritdoc cref="SnapshotAsync(CancellationToken)"/>
+    Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default);
+
+    /// <summary>
+    /// Returns a snapshot of an earlier state, which any replica may serve (<see cref="SnapshotOptions.StaleRead"/>). These are the
+    /// cheapest reads. They also work while the leader of a region is far away or missing.
+    /// </summary>
+    /// <param name="age">
+    /// How old the state is; not negative. Replicas are a few seconds behind, so reads of a more recent state go to the leaders.
+    /// </param>
+    Task<ISnapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellationToken = default);
+
+    /// <summary>Returns a snapshot of the state at a timestamp.</summary>
+    /// <param name="timestamp">A timestamp that PD has already issued.</param>
+    ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null);
+
+    /// <summary>
+    /// Returns a view whose reads never wait for locks. Each read returns the latest committed values, so two reads may see different
+    /// states (isolation level read committed).
+    /// </summary>
+    ISnapshot ReadCommitted();
+
+    /// <summary>
+    /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another client. If it is not
+    /// decided yet, this call rolls it back, so the answer is final.
+    /// </summary>
+    /// <param name="startTimestamp">The start timestamp of the transaction.</param>
+    /// <param name="primaryKey">
+    /// The transaction's <see cref="ITransaction.PrimaryKey"/>. With any other key, the answer may be wrong.
+    /// </param>
+    /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>
+    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
+    /// <exception cref="UndeterminedException">
+    /// The transaction began so long ago that its records may have been removed by garbage collection.
+    /// </exception>
+    Task<ulong?> FindOutcomeAsync(
+        ulong startTimestamp, TikvBytes primaryKey, CancellationToken cancellationToken = default);
+
+    /// <summary>
+    /// Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins before all keys.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
+    Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default);
+}

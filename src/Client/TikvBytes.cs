@@ -1,0 +1,71 @@
+using System.Text;
+
+namespace TiKvActors.Client;
+
+/// <summary>
+/// A key or a value as an argument. Strings, UTF-8 literals, arrays and memory convert to it implicitly. Arrays and memory are not copied,
+/// so don't change them until the call has ended. The default is empty.
+/// </summary>
+public readonly struct TikvBytes : IEquatable<TikvBytes>
+{
+    /// <summary>Refuses unpaired surrogates. If it replaced them, different strings would be the same key.</summary>
+    private static readonly UTF8Encoding _strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+
+    /// <summary>Wraps bytes without copying them.</summary>
+    public TikvBytes(ReadOnlyMemory<byte> bytes) => Memory = bytes;
+
+    /// <summary>The bytes, as memory.</summary>
+    public ReadOnlyMemory<byte> Memory { get; }
+
+    /// <summary>The bytes, as a span.</summary>
+    public ReadOnlySpan<byte> Span => Memory.Span;
+
+    /// <summary>The number of bytes.</summary>
+    public int Length => Memory.Length;
+
+    /// <summary>True if there are no bytes.</summary>
+    public bool IsEmpty => Memory.IsEmpty;
+
+    /// <summary>Encodes a string as UTF-8.</summary>
+    /// <exception cref="ArgumentException">The string is null, or has an unpaired surrogate.</exception>
+    public static implicit operator TikvBytes(string text) => new(_strict.GetBytes(text));
+
+    /// <summary>Wraps an array without copying it.</summary>
+    /// <exception cref="ArgumentNullException">The array is null.</exception>
+    public static implicit operator TikvBytes(byte[] bytes) => new(bytes ?? throw new ArgumentNullException(nameof(bytes)));
+
+    /// <summary>Wraps memory without copying it.</summary>
+    public static implicit operator TikvBytes(ReadOnlyMemory<byte> bytes) => new(bytes);
+
+    /// <summary>Wraps memory without copying it.</summary>
+    public static implicit operator TikvBytes(Memory<byte> bytes) => new(bytes);
+
+    /// <summary>Copies a span, such as the literal <c>"key"u8</c>.</summary>
+    public static implicit operator TikvBytes(ReadOnlySpan<byte> bytes) => new(bytes.ToArray());
+
+    /// <summary>Returns whether both have the same bytes.</summary>
+    public static bool operator ==(TikvBytes left, TikvBytes right) => left.Equals(right);
+
+    /// <summary>Returns whether the bytes differ.</summary>
+    public static bool operator !=(TikvBytes left, TikvBytes right) => !left.Equals(right);
+
+    /// <summary>Returns a copy of the bytes.</summary>
+    public byte[] ToArray() => Memory.ToArray();
+
+    /// <summary>Returns whether both have the same bytes.</summary>
+    public bool Equals(TikvBytes other) => Span.SequenceEqual(other.Span);
+
+    /// <inheritdoc/>
+    public override bool Equals(object? obj) => obj is TikvBytes other && Equals(other);
+
+    /// <inheritdoc/>
+    public override int GetHashCode()
+    {
+        var hash = new HashCode();
+        hash.AddBytes(Span);
+        return hash.ToHashCode();
+    }
+
+    /// <summary>Returns the bytes as UTF-8 text. Bytes that are not UTF-8 become U+FFFD.</summary>
+    public override string ToString() => Encoding.UTF8.GetString(Span);
+}

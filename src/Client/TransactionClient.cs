@@ -1,0 +1,138 @@
+using TiKvActors.Client.Transactions;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Routing;
+
+namespace TiKvActors.Client;
+
+/// <inheritdoc cref="ITransactionClient"/>
+internal sealed class TransactionClient : ITransactionClient
+{
+    private readonly TxnCluster _cluster;
+
+    internal TransactionClient(TxnCluster cluster) => _cluster = cluster;
+
+    public Task<ITransaction> BeginAsync(TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync<ITransaction>(
+            "txn.begin", async () => await OpenAsync(options, cancellationToken).ConfigureAwait(false));
+
+    private async Task<Transaction> OpenAsync(TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        options ??= new TransactionOptions();
+        ArgumentOutOfRangeException.ThrowIfZero(options.StartTimestamp ?? 1, nameof(options.StartTimestamp));
+        var call = await _cluster.StartReadAsync(new Operation("starting a transaction"), cancellationToken).ConfigureAwait(false);
+        // The TTL of locks is computed from PD's time, so the client must know that time before the transaction locks a key.
+        var now = options.StartTimestamp is null
+            ? await _cluster.TimestampAsync(call).ConfigureAwait(false)
+            : await _cluster.ApproximateNowAsync(call).ConfigureAwait(false);
+        return new Transaction(_cluster, options.StartTimestamp ?? now, options.Pessimistic);
+    }
+
+    public Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default) => SnapshotAsync(new SnapshotOptions(), cancellationToken);
+
+    public Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync("txn.snapshot", async () =>
+        {
+            var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
+            return SnapshotAt(await _cluster.TimestampAsync(call).ConfigureAwait(false), options);
+        });
+
+    public Task<ISnapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync("txn.snapshot", async () =>
+        {
+            ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
+            var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
+            var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+            return SnapshotAt(now - (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0), new SnapshotOptions { StaleRead = true });
+        });
+
+    public ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null)
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(timestamp);
+        return new Snapshot(_cluster, timestamp, options);
+    }
+
+    public ISnapshot ReadCommitted() => new Snapshot(_cluster, ulong.MaxValue, isolation: IsolationLevel.Rc);
+
+    public Task<ulong?> FindOutcomeAsync(
+        ulong startTimestamp, TikvBytes primaryKey, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
+        {
+            var call = await _cluster.StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken).ConfigureAwait(false);
+            var status = await _cluster.Locks.DecideAsync(call, _cluster.RequestKey(primaryKey), startTimestamp).ConfigureAwait(false);
+            return status.State == TxnState.Committed ? status.CommitTs : null;
+        });
+
+    public async Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default)
+    {
+        var call = await _cluster.StartReadAsync(new Operation("finding the region of key", key.Memory), cancellationToken).ConfigureAwait(false);
+        var region = await _cluster.Router.LocateAsync(call, _cluster.RequestKey(key)).ConfigureAwait(false);
+        return _cluster.Keys.Contains(region.Start) ? _cluster.Keys.ToUserKey(region.Start) : default;
+    }
+
+    public Task<T> RunAsync<T>(
+        Func<ITransaction, Task<T>> body, TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync("txn.run", () => RunUntilCommittedAsync(body, options, cancellationToken));
+
+    private async Task<T> RunUntilCommittedAsync<T>(
+        Func<ITransaction, Task<T>> body, TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        var call = await _cluster.StartReadAsync(new Operation("transaction"), cancellationToken).ConfigureAwait(false);
+        ConflictQueues.Turn? turn = null;
+        try
+        {
+            while (true)
+            {
+                Transaction? run = null;
+                TxnRetryableException failure;
+                try
+                {
+                    // Without a start timestamp, most transactions that only write need a single timestamp from PD.
+                    await using var transaction = options is null or { Pessimistic: false, StartTimestamp: null }
+                        ? new Transaction(_cluster, 0, pessimistic: false)
+                        : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
+                    run = transaction;
+                    var result = await body(transaction).ConfigureAwait(false);
+                    transaction.ThrowIfFailed();
+                    if (transaction.IsOpen && turn is null && options?.StartTimestamp is null)
+                        transaction.YieldToWaitingTransactions();
+                    if (transaction.IsOpen)
+                        await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+                    return result;
+                }
+                catch (TxnRetryableException e) when (
+                    run is not { MayBeCommitted: true } && options?.StartTimestamp is null && call.Remaining > TimeSpan.Zero)
+                {
+                    failure = e;
+                    _cluster.Telemetry.NoteRetry(new Operation("transaction"), "Conflict", e.Message);
+                }
+
+                // After a write conflict, no pause is needed: the other transaction has committed or is committing, so there is progress.
+                if (failure is not WriteConflictException conflict)
+                {
+                    await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+                }
+                else if (_cluster.RequestKey(conflict.Key) is var key && turn?.Key != key)
+                {
+                    turn?.Dispose();
+                    turn = null;
+                    turn = await _cluster.Conflicts.EnterAsync(key, call.Remaining, cancellationToken).ConfigureAwait(false) ?? throw conflict;
+                }
+            }
+        }
+        finally
+        {
+            turn?.Dispose();
+        }
+    }
+
+    public Task RunAsync(Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
+        RunAsync(
+            async transaction =>
+            {
+                await body(transaction).ConfigureAwait(false);
+                return true;
+            },
+            options,
+            cancellationToken);
+}
