@@ -186,8 +186,6 @@ public sealed record TikvClientOptions
     /// <exception cref="InvalidRequestException">A value is malformed or out of its range; the message names it.</exception>
     internal TikvClientOptions Validated()
     {
-        Endpoint.ParseList(Endpoints);
-        _ = KeyspaceId;
         foreach (var (name, time) in new[]
         {
             Named(ConnectTimeout), Named(CallTimeout), Named(AttemptTimeout), Named(SlowAttemptTimeout), Named(SilenceTimeout),
@@ -210,6 +208,8 @@ public sealed record TikvClientOptions
                 throw new InvalidRequestException($"{name} = {number} is not allowed, it must be positive");
         }
 
+        Endpoint.ParseList(Endpoints);
+        _ = KeyspaceId;
         return this;
 
         static (string Name, T Value) Named<T>(T value, [CallerArgumentExpression(nameof(value))] string name = "") => (name, value);

@@ -389,7 +389,7 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync(Impatient, "dead:1,n1:1");
         var client = tikv.Raw;
         await client.PutAsync(K, K);
-        Assert.Equal(FakeCluster.Id, tikv.ClusterId);
+        Assert.Equal(FakeCluster.Id, tikv.Admin.ClusterId);
     }
 
     [Fact]

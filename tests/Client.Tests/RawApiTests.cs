@@ -12,7 +12,7 @@ public class RawApiTests
     {
         await using var tikv = await new FakeCluster(mode).ConnectAsync();
         var client = tikv.Raw;
-        Assert.Equal(mode, tikv.ApiVersion);
+        Assert.Equal(mode, tikv.Admin.ApiVersion);
         Assert.Null(await client.GetAsync("k".B()));
         await client.PutAsync("k".B(), "v".B());
         Assert.Equal("v", (await client.GetAsync("k".B())).S());

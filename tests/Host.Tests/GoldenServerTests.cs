@@ -30,7 +30,7 @@ public class GoldenServerTests(ITestOutputHelper print)
 
         await using var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0));
         var admin = tikv.Admin;
-        Assert.Equal(ClusterId, tikv.ClusterId);
+        Assert.Equal(ClusterId, tikv.Admin.ClusterId);
         Assert.InRange(await admin.GetTimestampAsync(), LastTimestamp + 1, ulong.MaxValue);
         Assert.Contains(await admin.ListRegionsAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
         Assert.Equal(cluster.StoreOf(0), Assert.Single(await admin.ListStoresAsync()).Address);
@@ -62,7 +62,7 @@ public class GoldenServerTests(ITestOutputHelper print)
             await admin.AdvanceGcSafePointAsync(10);
             await admin.SetGcBarrierAsync("backup", 30, ttl: null);
             var last = await admin.GetTimestampAsync();
-            print.WriteLine($"cluster {tikv.ClusterId}, last timestamp {last}");
+            print.WriteLine($"cluster {tikv.Admin.ClusterId}, last timestamp {last}");
         }
 
         await cluster[0].KillAsync();

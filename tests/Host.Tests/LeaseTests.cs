@@ -227,14 +227,14 @@ public class LeaseTests
             var acknowledged = Volatile.Read(ref _acknowledged);
             var request = new RawGetRequest
             {
-                Key = new RawKeySpace(_client.ApiVersion, KeyspaceId.Default).ToRequestKey(_key),
+                Key = new RawKeySpace(_client.Admin.ApiVersion, KeyspaceId.Default).ToRequestKey(_key),
                 Context = new Context
                 {
                     RegionId = _region.Id,
                     RegionEpoch = _region.RegionEpoch,
                     Peer = _region.Peers.First(p => _stores.First(s => s.Id == p.StoreId).Address == node.StoreAddress),
-                    ApiVersion = _client.ApiVersion,
-                    ClusterId = _client.ClusterId,
+                    ApiVersion = _client.Admin.ApiVersion,
+                    ClusterId = _client.Admin.ClusterId,
                 },
             };
             RawGetResponse response;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 

@@ -107,7 +107,7 @@ internal static class TransferCommands
             var output = new Output(page, TextWriter.Null, common.Output(parsed).Json);
             long count = 0, bytes = 0;
             var pairs = client.Raw.ScanAsync(from, to, null, cancellation);
-            var lines = client.ApiVersion == APIVersion.V1
+            var lines = client.Admin.ApiVersion == APIVersion.V1
                 ? pairs.Select(pair => new TransferLine(pair.Key, pair.Value))
                 : Exporter.WithTimesToLiveAsync(pairs, key => client.Raw.GetTtlAsync(key, cancellation), cancellation);
             await foreach (var line in lines)

@@ -124,7 +124,7 @@ internal sealed partial class TxnSession(
         await transaction.CommitAsync(cancellation);
     }
 
-    private async Task InTransactionAsync(Func<Transaction, Task> operation, CancellationToken cancellation)
+    private async Task InTransactionAsync(Func<ITransaction, Task> operation, CancellationToken cancellation)
     {
         if (_begun is null)
         {

@@ -86,7 +86,7 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             {
                 var payment = i switch { 0 => -amount, 1 => amount, _ => 0 };
                 written[i] = Accounts.ValueOf(Accounts.BalanceOf(found[i]) + payment, NewId());
-                await transaction.PutAsync(accounts[i], written[i]);
+                await transaction.PutAsync(accounts[i], written[i]!);
             }
 
             void Describe(Utf8JsonWriter json)
