@@ -29,7 +29,8 @@ public sealed partial class AdminApi
     public Task<IReadOnlyList<Member>> AddMemberAsync(ulong id, string address, CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             $"addition of member {id}", CallKind.IdempotentWrite,
-            new MetaMembersRequest { Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) } }, cancellationToken);
+            new MetaMembersRequest { Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) } },
+            cancellationToken);
 
     /// <summary>
     /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the call returns once the

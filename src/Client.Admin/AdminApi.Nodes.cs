@@ -50,8 +50,8 @@ public sealed partial class AdminApi
     private async Task ChangeNodeAsync(ClusterChangeRequest.Types.Change change, string node, CancellationToken cancellationToken)
     {
         var request = new ClusterChangeRequest { Change = change, Address = NodeAddress(node) };
-        var response = await AskNodeAsync<ClusterChangeResponse>($"removal of node {node}", CallKind.IdempotentWrite, request, cancellationToken)
-            .ConfigureAwait(false);
+        var response = await AskNodeAsync<ClusterChangeResponse>(
+            $"removal of node {node}", CallKind.IdempotentWrite, request, cancellationToken).ConfigureAwait(false);
         if (response.Error.Length > 0)
             throw new ServerErrorException(response.Error);
     }

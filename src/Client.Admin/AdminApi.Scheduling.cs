@@ -63,8 +63,8 @@ public sealed partial class AdminApi
     public async Task<IReadOnlyList<Operator>> ListOperatorsAsync(
         ulong regionId = 0, bool withEnded = false, CancellationToken cancellationToken = default) =>
         (await AskPdAsync<ListOperatorsResponse>(
-            Start("listing the operators", cancellationToken), () => new ListOperatorsRequest { RegionId = regionId, WithEnded = withEnded })
-            .ConfigureAwait(false)).Operators;
+            Start("listing the operators", cancellationToken),
+            () => new ListOperatorsRequest { RegionId = regionId, WithEnded = withEnded }).ConfigureAwait(false)).Operators;
 
     /// <summary>
     /// Moves the leadership of a region to the peer on another store. The transfer has only begun when this call returns.
@@ -80,7 +80,8 @@ public sealed partial class AdminApi
     /// The region has no peer on the first store, or already has one on the second; or the second store is not up.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task<Operator> MovePeerAsync(ulong regionId, ulong fromStoreId, ulong toStoreId, CancellationToken cancellationToken = default) =>
+    public Task<Operator> MovePeerAsync(
+        ulong regionId, ulong fromStoreId, ulong toStoreId, CancellationToken cancellationToken = default) =>
         AddOperatorAsync(
             $"move of region {regionId} from store {fromStoreId} to store {toStoreId}",
             new AddOperatorRequest { RegionId = regionId, FromStoreId = fromStoreId, ToStoreId = toStoreId }, cancellationToken);
@@ -91,7 +92,8 @@ public sealed partial class AdminApi
     /// <exception cref="ServerErrorException">There is no such region, or no leader of it has reported since PD started.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<Operator> ScatterRegionAsync(ulong regionId, CancellationToken cancellationToken = default) =>
-        AddOperatorAsync($"scattering region {regionId}", new AddOperatorRequest { RegionId = regionId, Scatter = true }, cancellationToken);
+        AddOperatorAsync(
+            $"scattering region {regionId}", new AddOperatorRequest { RegionId = regionId, Scatter = true }, cancellationToken);
 
     /// <summary>
     /// Merges a region into an adjacent one. First the region's replicas move to the stores of the other region. The merge has only begun
@@ -153,7 +155,8 @@ public sealed partial class AdminApi
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task ChangeSettingAsync(string name, string value, ulong storeId = 0, CancellationToken cancellationToken = default) =>
         ChangeAsync<ChangeSettingResponse>(
-            $"change of setting {name}", () => new ChangeSettingRequest { StoreId = storeId, Name = name, Value = value }, cancellationToken);
+            $"change of setting {name}", () => new ChangeSettingRequest { StoreId = storeId, Name = name, Value = value },
+            cancellationToken);
 
     private async Task<Operator> AddOperatorAsync(string what, AddOperatorRequest request, CancellationToken cancellationToken) =>
         (await ChangeAsync<AddOperatorResponse>(what, request.Clone, cancellationToken).ConfigureAwait(false)).Operator;

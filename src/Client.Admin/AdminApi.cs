@@ -216,7 +216,8 @@ public sealed partial class AdminApi
         return await _cluster.Pd.ChangeAsync<TResponse>(call, build).ConfigureAwait(false);
     }
 
-    private Call Start(string what, CancellationToken cancellationToken) => _cluster.Start(new Operation(what), CallKind.Read, cancellationToken);
+    private Call Start(string what, CancellationToken cancellationToken) =>
+        _cluster.Start(new Operation(what), CallKind.Read, cancellationToken);
 
     private static ByteString RequestKey(KeySpace keys, TikvBytes key) =>
         RequestLimits.CheckKey(key.Span) is { } complaint

@@ -1,4 +1,3 @@
-using System.Text;
 using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests;
@@ -9,13 +8,12 @@ internal static class ReadmeExample
     public static async Task RunAsync(string endpoint, TextWriter console)
     {
         // begin
-        await using var client = await TikvClient.ConnectAsync(endpoint);
-        await client.Raw.PutAsync("user:1"u8.ToArray(), "Ada"u8.ToArray());
-        await client.Raw.PutAsync("user:2"u8.ToArray(), "Grace"u8.ToArray(), ttl: TimeSpan.FromHours(1));
-        var name = await client.Raw.GetAsync("user:1"u8.ToArray());
-        await foreach (var (key, value) in client.Raw.ScanAsync("user:"u8.ToArray(), "user;"u8.ToArray()))
-            console.WriteLine($"{Encoding.UTF8.GetString(key)} = {Encoding.UTF8.GetString(value)}");
-        var swap = await client.Raw.CompareAndSwapAsync("user:1"u8.ToArray(), expected: name, "Ada Lovelace"u8.ToArray());
+        await using var client = new TikvClient(endpoint);
+        await client.Raw.PutAsync("user:1", "Ada");
+        await client.Raw.PutAsync("user:2", "Grace", ttl: TimeSpan.FromHours(1));
+        await foreach (var user in client.Raw.ScanPrefixAsync("user:"))
+            console.WriteLine($"{user.KeyString} = {user.ValueString}");
+        var swap = await client.Raw.CompareAndSwapAsync("user:1", expected: "Ada", "Ada Lovelace");
         console.WriteLine(swap.Swapped);
         // end
     }

@@ -11,19 +11,32 @@ namespace TiKvActors.Host.Tests;
 public class ReadmeTests(SharedPlayground cluster)
 {
     [Theory]
-    [InlineData("docs/start/getting-started.md", "ReadmeExample.cs", "using System.Text;\nusing TiKvActors.Client;\n\n")]
+    [InlineData("docs/start/getting-started.md", "ReadmeExample.cs", "using TiKvActors.Client;\n\n")]
+    [InlineData("docs/start/dotnet.md", "TutorialExample.cs", "")]
     [InlineData("README.md", "ReadmeTransaction.cs", "")]
     [InlineData("docs/concepts/transactions.md", "ReadmeActor.cs", "")]
     public void Page_shows_the_example_that_is_compiled(string page, string file, string before)
     {
         var source = File.ReadAllLines(Path.Combine(Repository.Root, "tests", "Host.Tests", file));
-        var begin = Array.FindIndex(source, l => l.Trim() == "// begin");
-        var end = Array.FindIndex(source, l => l.Trim() == "// end");
-        var indent = source[begin].IndexOf('/', StringComparison.Ordinal);
-        var compiled = source[(begin + 1)..end]
-            .Select(l => l[Math.Min(indent, l.Length)..].Replace("(endpoint)", "(\"127.0.0.1:2379\")").Replace("console.", "Console."));
-        var shown = File.ReadAllText(Path.Combine(Repository.Root, page)).Split("```csharp\n")[1].Split("```")[0];
-        Assert.Equal(before + string.Concat(compiled.Select(l => l + "\n")), shown);
+        var shown = File.ReadAllText(Path.Combine(Repository.Root, page));
+        var begins = Enumerable.Range(0, source.Length).Where(i => source[i].Trim() == "// begin").ToList();
+        Assert.NotEmpty(begins);
+        foreach (var begin in begins)
+        {
+            var indent = source[begin].IndexOf('/', StringComparison.Ordinal);
+            var compiled = source.Skip(begin + 1).TakeWhile(l => l.Trim() != "// end").Select(
+                l => l[Math.Min(indent, l.Length)..].Replace("(endpoint)", "(\"127.0.0.1:2379\")").Replace("console.", "Console."));
+            Assert.Contains($"```csharp\n{before}{string.Join('\n', compiled)}\n```", shown);
+        }
+    }
+
+    [Fact]
+    public async Task Examples_of_the_tutorial_run()
+    {
+        var console = new StringWriter { NewLine = "\n" };
+        await using var client = new TikvClient(cluster.Endpoint);
+        await TutorialExample.RunAsync(client, console);
+        Assert.Equal("product:fig costs 90\nproduct:pear costs 40\norder 1 of 1\n", console.ToString());
     }
 
     [Fact]
@@ -37,10 +50,10 @@ public class ReadmeTests(SharedPlayground cluster)
     [Fact]
     public async Task README_example_of_a_transaction_runs()
     {
-        await using var tikv = await OpenAccountsAsync();
         await ReadmeTransaction.RunAsync(cluster.Endpoint);
-        await HasMovedAsync(tikv.Transactions);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => ReadmeTransaction.RunAsync(cluster.Endpoint));
+        await using var tikv = new TikvClient(cluster.Endpoint);
+        using var after = await tikv.Transactions.SnapshotAsync();
+        Assert.Equal([50, 100], await after.ScanObjectsAsync<int>("balance:").Select(pair => pair.Value).ToListAsync());
     }
 
     [Fact]

@@ -23,6 +23,12 @@ public static class Tkv
             return ExitCode.BadUsage;
         }
 
+        if (InstalledTool.IsRunning)
+        {
+            InstalledTool.RewordHelp(root);
+            Console.SetError(InstalledTool.Reword(Console.Error));
+        }
+
         return await RunAsync(root, args, new InvocationConfiguration
         {
             Output = Console.Out,
@@ -69,6 +75,7 @@ public static class Tkv
             CtlCommand.Create(),
             BenchCommand.Create(),
             CompletionCommand.Create(),
+            ScriptCommand.Create("pack", "Write the NuGet packages: ./tkv pack [--output DIR] [--version VERSION]"),
             ScriptCommand.Create("sim", "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"),
             ScriptCommand.Create("test", "Run the tests of the repository: ./tkv test [--full] [AREA]"),
         };

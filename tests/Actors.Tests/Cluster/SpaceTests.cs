@@ -62,7 +62,7 @@ public sealed class SpaceTests
         await Eventually.TrueAsync(async () => (await cluster.Client.RegionsAsync()).Count == 1, "the regions have merged");
     }
 
-    private static async Task CommitAsync(TikvClient tikv, Func<Transaction, Task> write)
+    private static async Task CommitAsync(TikvClient tikv, Func<ITransaction, Task> write)
     {
         await using var transaction = await tikv.Transactions.BeginAsync();
         await write(transaction);
