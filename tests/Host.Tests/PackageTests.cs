@@ -178,8 +178,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             return Output;
         }
 
-        public Task PrintsAsync(string text) =>
-            Eventually.NotNullAsync(() => Task.FromResult(Output.Contains(text) ? text : null), () => $"\"{text}\" in:\n{Output}");
+        public Task PrintsAsync(string text) => Eventually.TrueAsync(() => Output.Contains(text), () => $"\"{text}\" in:\n{Output}");
 
         public async Task<Uri> UrlAsync()
         {
