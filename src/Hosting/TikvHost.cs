@@ -148,6 +148,9 @@ public sealed class TikvHost : IAsyncDisposable
 
     private static ActorSystem Create(string name, Config config, Setup[] setups)
     {
+        if (setups.OfType<Akka.Serialization.SerializationSetup>().Count() > 1)
+            throw new ConfigurationException(
+                "Akka keeps only one SerializationSetup: list all types in one TikvHyperion.Allow, and other serializers in HOCON");
         var all = setups.Aggregate(
             BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections), (others, setup) => others.And(setup));
         try

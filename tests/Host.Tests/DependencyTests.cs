@@ -21,6 +21,7 @@ public class DependencyTests
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.ActorProtocol", "TiKvActors.Protocol", "Google.Protobuf", "Akka")]
     [InlineData("TiKvActors.Persistence.RocksDb", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf",
         "Akka", "Akka.Persistence")]
     [InlineData(
@@ -29,7 +30,7 @@ public class DependencyTests
         "TiKvActors.Transactions", "TiKvActors.Placement",
         "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster",
         "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Persistence", "Akka.Remote", "DotNetty.Transport", "DotNetty.Common",
-        "TiKvActors.Meta")]
+        "TiKvActors.Meta", "TiKvActors.ActorProtocol", "Hyperion")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData(
         "TiKvActors.Grpc",

@@ -1,5 +1,5 @@
 using Akka.Actor;
-using Google.Protobuf;
+using TiKvActors.ActorProtocol;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests;
@@ -12,24 +12,26 @@ internal static class ReadmeActor
     {
         public Transfer(ActorSelection txn, IActorRef caller)
         {
-            var (ada, grace) = (ByteString.CopyFromUtf8("account:ada"), ByteString.CopyFromUtf8("account:grace"));
-            Receive<ITxnSessionResponse>(
-                r => r.Error is not null || r is TxnCommitResponse or TxnRollbackResponse, end => caller.Tell(end));
-            Receive<TxnBeginResponse>(begun => txn.Tell(new TxnGetRequest { Session = begun.Session, Keys = { ada, grace } }, Self));
-            Receive<TxnGetResponse>(read =>
+            var requests = new TxnRequests();
+            Receive<ITxnSessionResponse>(response =>
             {
-                var (from, to) = (BitConverter.ToInt64(read.Values[0].Value.Span), BitConverter.ToInt64(read.Values[1].Value.Span));
-                ITxnSessionRequest next = from < 100
-                    ? new TxnRollbackRequest { Session = read.Session }
-                    : new TxnPutRequest { Session = read.Session, Values = { Pair(ada, from - 100), Pair(grace, to + 100) } };
-                txn.Tell(next, Self);
+                requests.Observe(response);
+                if (response.Error is not null || response is TxnCommitResponse or TxnRollbackResponse)
+                    caller.Tell(response);
+                else if (response is TxnBeginResponse)
+                    txn.Tell(requests.Get("account:ada", "account:grace"), Self);
+                else if (response is TxnGetResponse { Values: [var ada, var grace] })
+                    txn.Tell(Balance(ada) < 100 ? requests.Rollback() : requests.Put(Add(ada, -100), Add(grace, 100)), Self);
+                else if (response is TxnPutResponse)
+                    txn.Tell(requests.Commit(), Self);
             });
-            Receive<TxnPutResponse>(put => txn.Tell(new TxnCommitRequest { Session = put.Session, Writes = 1 }, Self));
-            txn.Tell(new TxnBeginRequest(), Self);
+            txn.Tell(requests.Begin(), Self);
         }
 
-        private static TxnValue Pair(ByteString key, long balance) =>
-            new() { Key = key, Value = ByteString.CopyFrom(BitConverter.GetBytes(balance)) };
+        private static long Balance(TxnValue account) => account.NotFound ? 0 : BitConverter.ToInt64(account.Value.Span);
+
+        private static (RequestBytes, RequestBytes) Add(TxnValue account, long amount) =>
+            (account.Key, BitConverter.GetBytes(Balance(account) + amount));
     }
     // end
 }

@@ -1,6 +1,6 @@
 using Akka.Actor;
 using Akka.Configuration;
-using TiKvActors.Actors.Serialization;
+using TiKvActors.ActorProtocol;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 
@@ -49,7 +49,7 @@ public class ReadmeTests(SharedPlayground cluster)
         await using var tikv = await OpenAccountsAsync();
         var system = ActorSystem.Create("bank", ConfigurationFactory.ParseString("""
             akka { actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-            """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference)));
+            """).WithFallback(TikvActorProtocol.Config));
         try
         {
             Assert.IsType<TxnCommitResponse>(await TransferAsync(system));
@@ -65,7 +65,7 @@ public class ReadmeTests(SharedPlayground cluster)
 
     private async Task<ITxnSessionResponse> TransferAsync(ActorSystem system)
     {
-        var txn = system.ActorSelection($"akka.tcp://tikv@{cluster.ActorAddress}/user/tikv/txn");
+        var txn = TikvActorProtocol.Get(system).Transactions(cluster.ActorAddress);
         var end = new TaskCompletionSource<ITxnSessionResponse>();
         var caller = system.ActorOf(Props.Create(() => new Caller(end)));
         system.ActorOf(Props.Create(() => new ReadmeActor.Transfer(txn, caller)));

@@ -1,6 +1,6 @@
 using Akka.Actor;
 using Akka.Configuration;
-using TiKvActors.Actors.Serialization;
+using TiKvActors.ActorProtocol;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
 

@@ -1,6 +1,6 @@
 using Google.Protobuf;
+using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Membership;
-using TiKvActors.Actors.Serialization;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Meta;
 using TiKvActors.Protocol;

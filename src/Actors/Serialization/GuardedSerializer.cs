@@ -110,7 +110,8 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
     private SerializationException NotSent(object message) => new(
         $"{message.GetType()} cannot be sent to other nodes or persisted: "
         + (_inner is null
-            ? "bind a SerializerWithStringManifest to its type (docs/start/applications.md, \"Messages of your own\")"
+            ? "list it in TikvHyperion.Allow, or bind a SerializerWithStringManifest to its type "
+                + "(docs/start/applications.md, \"Messages of your own\")"
             : $"{_name} is not allowed to serialize it"));
 
     private SerializationException Refused(string manifest, string why)

@@ -1,6 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using Akka.Actor;
 using Akka.Configuration;
+using Akka.Remote.Transport.DotNetty;
 
 namespace TiKvActors.Actors.Serialization;
 
@@ -35,10 +37,31 @@ public static class PortSecurity
         const string what = "the actor protocol's port";
         if (!tcp.GetBoolean("enable-ssl", false))
             CheckPlaintext(system, tcp.GetString("hostname", ""), what);
-        else if (!system.GetBoolean("tikv.allow-plaintext", false)
-            && (tcp.GetBoolean("ssl.suppress-validation", false) || !tcp.GetBoolean("ssl.require-mutual-authentication", true)))
+        else if (!system.GetBoolean("tikv.allow-plaintext", false) && !RequiresCertificates(tcp))
             throw new ConfigurationException($"{what} would accept connections without a valid certificate. {Remedy}");
     }
+
+    /// <summary>Checks that the actor protocol's port has mutual TLS or is on loopback, whatever tikv.allow-plaintext says.</summary>
+    /// <param name="what">Names the feature that needs this, in the error.</param>
+    /// <exception cref="ConfigurationException">Other machines can connect without a valid certificate.</exception>
+    internal static void CheckNoStrangers(Settings system, string what)
+    {
+        var tcp = system.Config.GetConfig(ActorProtocol);
+        var setup = system.Setup.Get<DotNettySslSetup>();
+        var hasMutualTls = tcp.GetBoolean("enable-ssl", false) && RequiresCertificates(tcp)
+            && (!setup.HasValue || setup.Value is { SuppressValidation: false, RequireMutualAuthentication: true });
+        if (system.Config.GetStringList("akka.remote.enabled-transports").Any(transport => transport != ActorProtocol)
+            || !(hasMutualTls || IsLoopback(tcp.GetString("hostname", ""))))
+        {
+            throw new ConfigurationException(
+                $"{what} needs the actor protocol's port ({ActorProtocol}) on loopback or under mutual TLS, even with "
+                + "tikv.allow-plaintext: a stranger could exhaust the memory with a few bytes. "
+                + "Set tikv.tls (docs/operating/operations.md, \"TLS\")");
+        }
+    }
+
+    private static bool RequiresCertificates(Config tcp) =>
+        !tcp.GetBoolean("ssl.suppress-validation", false) && tcp.GetBoolean("ssl.require-mutual-authentication", true);
 
     /// <returns>Also true if a host name has no address, because then nothing can listen there.</returns>
     private static bool IsLoopback(string host)

@@ -1,6 +1,9 @@
 namespace TiKvActors.Actors.Serialization;
 
-/// <summary>The embedded reference.conf, with the settings that every actor system needs to use this protocol, server or client.</summary>
+/// <summary>
+/// The embedded reference.conf, with the serializers and remoting of a node. It replaces Akka's serializers, so an application that only
+/// sends requests to nodes uses <see cref="ActorProtocol.TikvActorProtocol.Config"/> instead.
+/// </summary>
 public static class ProtocolHocon
 {
     public static string Reference { get; } = Read();

@@ -1,4 +1,5 @@
 using Akka.Actor;
+using Akka.Actor.Setup;
 using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Regions.Peers;
@@ -21,6 +22,9 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
 
     /// <summary>The configuration; a change takes effect at the next start.</summary>
     public string Config { get; set; } = extraConfig;
+
+    /// <summary>Further setups of the actor system; a change takes effect at the next start.</summary>
+    public Setup[] Setups { get; set; } = [];
 
     /// <summary>Whether the node runs PD; a change takes effect at the next start.</summary>
     public bool RunsPd { get; set; } = number == 1;
@@ -72,7 +76,8 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
               storage.block-cache-size = 8 MiB
             }
             """)).WithFallback(TikvSettings.Reference());
-        _system = ActorSystem.Create("tikv", BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections));
+        _system = ActorSystem.Create(
+            "tikv", ActorSystemSetup.Create([BootstrapSetup.Create().WithConfig(config), RemotingLog.WithoutLostConnections, .. Setups]));
         ActorClient.Started(Port, _system);
         Log.Follow(_system);
         _ = Tikv;

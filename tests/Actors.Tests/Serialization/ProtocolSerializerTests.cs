@@ -24,7 +24,7 @@ public sealed class ProtocolSerializerTests : IAsyncLifetime
         foreach (var (manifest, type) in Manifests.All)
         {
             var message = Filled.Message(type, new Random(3));
-            var serializer = Assert.IsType<ProtocolSerializer>(_system.Serialization.FindSerializerFor(message));
+            var serializer = Assert.IsType<NodeSerializer>(_system.Serialization.FindSerializerFor(message));
             Assert.Equal(1000, serializer.Identifier);
             Assert.Equal(manifest, Akka.Serialization.Serialization.ManifestFor(serializer, message));
             Assert.Equal(message, _system.Serialization.Deserialize(serializer.ToBinary(message), 1000, manifest));

@@ -1,0 +1,70 @@
+using System.Runtime.CompilerServices;
+using Akka.Actor;
+using Akka.Cluster;
+using Akka.Cluster.Sharding;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Actors.Sharding;
+using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Protocol.Keys;
+using AkkaCluster = Akka.Cluster.Cluster;
+
+namespace TiKvActors.Actors.Tests.Sharding;
+
+public sealed class HyperionEntityTests
+{
+    // begin
+    public sealed record AddItem(string Name, int Count, IActorRef ReplyTo);
+
+    public sealed record CartState(IReadOnlyList<CartLine> Lines);
+
+    public sealed record CartLine(string Name, int Count);
+    // end
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Entity_exchanges_records_with_both_nodes()
+    {
+        // begin
+        var setup = TikvHyperion.Allow(typeof(AddItem), typeof(CartState));
+        // end
+        await using var cluster = await TestCluster.StartAsync(
+            nodes: 2, "akka { actor.provider = cluster, cluster.roles = [pd, store] }", allAreMembers: true, prepare: prepared =>
+            {
+                foreach (var node in prepared.Nodes)
+                    (node.PdPort, node.Setups) = (node.Port, [setup]);
+            });
+        await Eventually.TrueAsync(
+            () => cluster.Nodes.All(node => AkkaCluster.Get(node.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 2),
+            "both nodes are members");
+        var shards = new PlacementShards(prefixBytes: 8);
+        var regions = await Task.WhenAll(cluster.Nodes.Select(node =>
+            TikvSharding.Get(node.System).StartAsync("cart", _ => Props.Create<Cart>(), new PlacementExtractor(shards))));
+        var cart = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8, name: "ada");
+
+        // The cart lives on one of the nodes, so one of these requests and its answer cross the network.
+        Assert.Equal([new("pear", 2)], (await AddAsync(regions[0], "pear", 2)).Lines);
+        Assert.Equal([new("pear", 2), new("plum", 3)], (await AddAsync(regions[1], "plum", 3)).Lines);
+
+        Task<CartState> AddAsync(IActorRef region, string name, int count) => region.Ask<CartState>(
+            replyTo => new ShardingEnvelope(cart, new AddItem(name, count, replyTo)), TimeSpan.FromSeconds(60), CancellationToken.None);
+    }
+
+    [Fact]
+    public void Example_in_the_documentation_is_the_tested_code()
+    {
+        var docs = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "../../../docs/start/applications.md"));
+        var examples = File.ReadAllText(Here()).Split("// begin\n").Skip(1).Select(part => part.Split("// end\n")[0]).ToList();
+        Assert.Equal(2, examples.Count);
+        Assert.All(examples, example => Assert.Contains(
+            $"```csharp\n{string.Join('\n', example.Split('\n').Select(line => line.Trim()))}```", docs, StringComparison.Ordinal));
+    }
+
+    private static string Here([CallerFilePath] string path = "") => path;
+
+    private sealed class Cart : ReceiveActor
+    {
+        private CartState _state = new([]);
+
+        public Cart() => Receive<AddItem>(add => add.ReplyTo.Tell(_state = new([.. _state.Lines, new(add.Name, add.Count)])));
+    }
+}
