@@ -14,6 +14,7 @@ public sealed record RegionFilter
     /// <summary>Only regions with this problem. <see cref="RegionProblem.NoProblem"/>: all regions.</summary>
     public RegionProblem Problem { get; init; }
 
+    /// <summary>The order of the regions. The default is that of their keys.</summary>
     public RegionOrder Order { get; init; }
 
     /// <summary>The maximum number of regions; 0 means 10,000, which is also the highest possible value.</summary>
