@@ -75,6 +75,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private IActorRef _slowWorker = null!;
     private StoreEngines? _engines;
 
+    /// <summary>The damage of a table file that was logged. The data engine reports it again whenever it is reopened.</summary>
+    private TableDamaged? _loggedDamage;
+
     /// <summary>The failure that stopped a part, or the damage that was found.</summary>
     private Exception? _failure;
 
@@ -274,7 +277,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             case EnginesFailed or Done:
                 break;
             case TableDamaged table:
-                _log.TableDamaged(_settings.DataDirectory, table.Damage);
+                if (table != _loggedDamage)
+                    _log.TableDamaged(_settings.DataDirectory, table.Damage);
+                _loggedDamage = table;
                 break;
             default:
                 Unhandled(message);

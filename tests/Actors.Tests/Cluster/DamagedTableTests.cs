@@ -1,3 +1,4 @@
+using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -67,25 +68,41 @@ public sealed class DamagedTableTests
         await cluster.Client.PutAsync(Name(Rows / 2), "new");
         Assert.Equal("new", await cluster.Client.GetAsync(Name(Rows / 2)));
         var node = cluster.Node(1);
-        await Eventually.TrueAsync(() => node.Log.Of("TKA150", "TKA250").Count == 2, "the store and the replica are logged as damaged");
+        await Eventually.TrueAsync(
+            () => node.Log.Of("TKA150").Count == 1 && node.Log.Of("TKA250").Count == 1,
+            () => $"the store and the replica are each logged once as damaged:\n{string.Join('\n', node.Log.Of("TKA150", "TKA250"))}");
         Assert.Empty(node.Log.Of("TKA205"));
+
+        // The node reopens its engines when one of its parts stops, and the data engine then reports the damage again.
+        node.System.ActorSelection("/user/tikv/disk").Tell(PoisonPill.Instance);
+        await Eventually.TrueAsync(() => node.Log.Of("TKA103").Count > 0, "the engines are closed");
+        await cluster.Client.PutAsync(Name(Rows / 2), "newer");
+        Assert.Single(node.Log.Of("TKA150"));
     }
 
     private static async Task FillAndDamageAsync(TestCluster cluster)
     {
         var node = cluster.Node(1);
-        var value = ByteString.CopyFrom(new byte[250]);
+        var random = new Random(1);
         using (var batch = node.Tikv.Engines!.Data.NewBatch())
         {
             for (var i = 0; i < Rows; i++)
             {
+                // Random bytes keep their size when they are compressed.
+                var bytes = new byte[1000];
+                random.NextBytes(bytes);
+                var value = ByteString.CopyFrom(bytes, 0, 250);
                 var held = new LockRecord { Kind = LockKind.Put, Primary = TxnKey(i), StartTs = 2 * StartTs, ShortValue = value };
                 batch.Put(ColumnFamily.Lock, RegionKeys.FromTxnKey(TxnKey(i)).Span, held.Encode());
-                batch.Put(ColumnFamily.Default, TestClient.RegionKey(Name(i)).Span, RawValue.Encode(APIVersion.V2, new byte[1000], 0));
+                batch.Put(ColumnFamily.Default, TestClient.RegionKey(Name(i)).Span, RawValue.Encode(APIVersion.V2, bytes, 0));
             }
 
             node.Tikv.Engines.Data.Write(batch);
         }
+
+        // Otherwise RocksDB may compact the files just after the start. It would find the damage first, and the node would reopen the
+        // engines in the middle of the requests.
+        Assert.True(node.Tikv.Engines.Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
 
         // RocksDB writes its log to table files when it is opened.
         await node.StopAsync();
