@@ -182,6 +182,7 @@ internal sealed class ClusterFormation
                 _ => Incarnation,
             },
             KnowsAsker = _view.IsMember && !_hasEnded && _view.Members.Contains(request.From),
+            IsUnconfirmed = _unconfirmedSince is not null,
         };
     }
 
@@ -258,7 +259,9 @@ internal sealed class ClusterFormation
     private void EndRound(TimeSpan now)
     {
         Current = Step.Idle;
-        var settled = _view.Phase == MemberPhase.Up && Incarnation != 0 && _unconfirmedSince is null;
+        // Asking a voter is what shows whether its connections are still refused: nothing else may have a message for it.
+        var isRefusing = _refusals.Values.Any(series => now - series.Last <= _settings.QuarantineTimeout);
+        var settled = _view.Phase == MemberPhase.Up && Incarnation != 0 && _unconfirmedSince is null && !isRefusing;
         _nextRound = now + (settled ? _settings.CheckInterval : _settings.RetryInterval);
     }
 
@@ -289,7 +292,10 @@ internal sealed class ClusterFormation
     private void DecideOutside(bool leads, bool complete, TimeSpan now)
     {
         // Consider only voters that are Up. Others may be left over from a cluster that will never have a member that is Up.
-        var contacts = _voters.Where(v => _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation)).ToList();
+        // One that is unconfirmed is about to restart, and so would every system that joins its part of the cluster.
+        var contacts = _voters
+            .Where(v => _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation) && !answer.IsUnconfirmed)
+            .ToList();
         if (contacts.Count > 0)
         {
             JoinOneOf(contacts, now);

@@ -261,6 +261,40 @@ public sealed class ClusterFormationRulesTests
             Assert.Empty(Take());
     }
 
+    [Fact]
+    public void Isolated_node_asks_the_voters_often_enough_to_notice_it()
+    {
+        BecomeMember(MemberPhase.Up, Self);
+        List<FormationAction> actions = [];
+        while (actions.Count == 0 && _now < TimeSpan.FromSeconds(30))
+        {
+            Ask(newest: 3, founder: Self);
+            _formation.ConnectionRefused("b", _view, _now);
+            actions = TickAfter(3);
+        }
+
+        Assert.Equal(RestartCause.Isolated, CauseOf(actions));
+    }
+
+    [Fact]
+    public void Outnumbered_member_says_that_it_is_unconfirmed()
+    {
+        BecomeMember(MemberPhase.Up, Self);
+        Ask(newest: 3, founder: Self);
+        Assert.False(Answer(Id("store", 5)).IsUnconfirmed);
+        Receive("b", ClusterStanding.Up, 3);
+        Receive("c", ClusterStanding.Up, 3);
+        Assert.True(Answer(Id("store", 5)).IsUnconfirmed);
+    }
+
+    [Fact]
+    public void Node_does_not_join_through_an_unconfirmed_member()
+    {
+        Ask(newest: 3, founder: Id("b", 9));
+        Assert.Empty(Receive("b", ClusterStanding.Up, 3, isUnconfirmed: true));
+        Assert.Equal([new FormationAction.Join("c")], Receive("c", ClusterStanding.Up, 3));
+    }
+
     /// <summary>The third voter is gone, and each of the other two is a cluster of its own.</summary>
     [Theory]
     [InlineData("0", true)]
@@ -352,7 +386,8 @@ public sealed class ClusterFormationRulesTests
     }
 
     private List<FormationAction> Receive(
-        string from, ClusterStanding standing, ulong incarnation = 0, bool knows = false, long uid = 9, bool leads = true)
+        string from, ClusterStanding standing, ulong incarnation = 0, bool knows = false, long uid = 9, bool leads = true,
+        bool isUnconfirmed = false)
     {
         _formation.Receive(
             new MembershipResponse
@@ -362,6 +397,7 @@ public sealed class ClusterFormationRulesTests
                 Standing = standing,
                 Incarnation = incarnation,
                 KnowsAsker = knows,
+                IsUnconfirmed = isUnconfirmed,
             },
             _view, leads, _now);
         return Take();

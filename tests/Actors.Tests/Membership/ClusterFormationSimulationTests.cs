@@ -11,6 +11,12 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(30);
 
     /// <summary>
+    /// With the first three, a node asked a voter that it had quarantined too seldom to notice that it was isolated. With the last,
+    /// restarted nodes kept joining the part of the cluster that had to give way.
+    /// </summary>
+    private static readonly int[] SeedsThatFailed = [104, 188, 396, 1422];
+
+    /// <summary>
     /// A node downs the first one that it loses, because it still has a majority. With the lower address, it also downs the second.
     /// </summary>
     [Theory]
@@ -44,7 +50,7 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     public void Nodes_return_when_the_network_does_whatever_the_order_of_cuts()
     {
         var isolated = 0;
-        for (var seed = 1; seed <= Tier.Count(100, full: 2000); seed++)
+        foreach (var seed in Enumerable.Range(1, Tier.Count(100, full: 2000)).Union(SeedsThatFailed))
         {
             var simulation = new FormationSimulation(seed, voters: seed % 3 == 0 ? 5 : 3, others: seed % 4);
             simulation.StartAll();

@@ -205,7 +205,10 @@ internal sealed class FormationSimulation
     }
 
     public string Show() => string.Join("; ", _nodes.Select(n =>
-        $"{n.Address}{(n.Votes ? "*" : "")}{(n.IsRunning ? "" : " stopped")} {n.Phase} of {n.Core?.Incarnation}, newest {_records.Count}"));
+        $"{Show([n.Id])}{(n.Votes ? "*" : "")}{(n.IsRunning ? "" : " stopped")} {n.Phase} in incarnation {n.Core?.Incarnation} "
+        + $"of {_records.Count}, members [{Show(n.Members)}], quarantined [{Show(n.Quarantined)}]"));
+
+    private static string Show(IEnumerable<SystemAddress> systems) => string.Join(' ', systems.Select(s => $"{s.Address}#{s.Uid}").Order());
 
     // ---- invariants
 
@@ -291,7 +294,7 @@ internal sealed class FormationSimulation
             return;
         After(_random.NextDouble() * 4, () => Fault(end));
         var node = _nodes[_random.Next(_nodes.Count)];
-        switch (_random.Next(14))
+        switch (_random.Next(16))
         {
             case 0 or 1:
                 Stop(node);
@@ -320,6 +323,9 @@ internal sealed class FormationSimulation
                 node.Cuts.Add(other);
                 After(_random.NextDouble() * 30, () => node.Cuts.Remove(other));
                 break;
+            case 13 or 14:
+                LoseOneByOne(end);
+                break;
             case 9 or 10:
                 Remove(node);
                 break;
@@ -327,6 +333,25 @@ internal sealed class FormationSimulation
                 Leave(node);
                 break;
         }
+    }
+
+    /// <summary>
+    /// Cuts the first voter that is Up off from the other voters, one after the other. It has the lowest address, so it downs them all,
+    /// while they down it.
+    /// </summary>
+    private void LoseOneByOne(TimeSpan end)
+    {
+        if (Voters.FirstOrDefault(v => v.IsRunning && v.Phase == MemberPhase.Up) is not { } node)
+            return;
+        var seconds = 0.0;
+        foreach (var other in Shuffled(Voters.Where(v => v != node)))
+        {
+            if (_now + TimeSpan.FromSeconds(seconds) < end)
+                After(seconds, () => node.Cuts.Add(other.Address));
+            seconds += 2 + (_random.NextDouble() * 2);
+        }
+
+        After(seconds + 5 + (_random.NextDouble() * 10), node.Cuts.Clear);
     }
 
     /// <summary>
