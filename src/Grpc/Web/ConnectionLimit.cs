@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Net;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
@@ -13,8 +12,8 @@ namespace TiKvActors.Grpc.Web;
 
 /// <summary>
 /// Closes new connections when file descriptors are short (<see cref="FileDescriptors"/>). It checks each one before the next is accepted.
-/// Kestrel's own limit acts later, on another thread, so a burst of connections would get past it. A refusal also closes the process's
-/// connections that have never made a request, so that the refused client finds room when it tries again.
+/// Kestrel's own limit acts later, on another thread, so a burst of connections would get past it. A refusal also closes some of the
+/// process's connections that have never made a request, so that the refused client finds room when it tries again.
 /// </summary>
 internal sealed class ConnectionLimit(SocketTransportFactory sockets, ConnectionKind kind)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector
@@ -22,8 +21,13 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
     /// <summary>The time that a connection has for its first request, in milliseconds, while descriptors are short.</summary>
     private const long GraceMilliseconds = 1000;
 
-    private static readonly ConcurrentDictionary<Unused, byte> _unused = new();
-    private static long _nextSweep;
+    /// <summary>The number of unused connections that are sure of that time. If there are more, each refusal closes the oldest.</summary>
+    private const int MaxSpared = 16;
+
+    private static readonly Lock _gate = new();
+
+    /// <summary>The connections that have made no request, oldest first.</summary>
+    private static readonly LinkedList<Unused> _unused = [];
 
     /// <summary>Replaces Kestrel's transport by one with the limit.</summary>
     public static void Add(IServiceCollection services, ConnectionKind kind) => services
@@ -39,27 +43,50 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
 
     private static void CloseUnused()
     {
-        var now = Environment.TickCount64;
-        if (now < Volatile.Read(ref _nextSweep))
-            return;
-        Volatile.Write(ref _nextSweep, now + (GraceMilliseconds / 10));
-        foreach (var (unused, _) in _unused)
+        for (var spared = MaxSpared; TakeOldest(spared) is { } unused; spared = int.MaxValue)
+            unused.Connection.Abort();
+    }
+
+    /// <summary>Removes the oldest unused connection if its time is over, or if there are more than <paramref name="spared"/>.</summary>
+    private static Unused? TakeOldest(int spared)
+    {
+        lock (_gate)
         {
-            if (now - unused.AcceptedAt >= GraceMilliseconds && unused.TryRemove())
-                unused.Connection.Abort();
+            if (_unused.First?.Value is not { } oldest
+                || (_unused.Count <= spared && Environment.TickCount64 - oldest.AcceptedAt < GraceMilliseconds))
+                return null;
+            oldest.Remove();
+            return oldest;
         }
     }
 
     /// <summary>The feature of a connection by which its first request is noted.</summary>
     private sealed class Unused(ConnectionContext connection)
     {
-        private int _isRemoved;
+        private volatile LinkedListNode<Unused>? _node;
 
         public ConnectionContext Connection => connection;
 
         public long AcceptedAt { get; } = Environment.TickCount64;
 
-        public bool TryRemove() => Interlocked.Exchange(ref _isRemoved, 1) == 0 && _unused.TryRemove(this, out _);
+        public void Add()
+        {
+            lock (_gate)
+                _node = _unused.AddLast(this);
+        }
+
+        public void Remove()
+        {
+            // Every request gets here, but only the first takes the lock.
+            if (_node is null)
+                return;
+            lock (_gate)
+            {
+                if (_node is { } node)
+                    _unused.Remove(node);
+                _node = null;
+            }
+        }
     }
 
     private sealed class RequestNotes : IStartupFilter
@@ -67,7 +94,7 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
         public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => application => next(application.Use(
             serve => context =>
             {
-                context.Features.Get<Unused>()?.TryRemove();
+                context.Features.Get<Unused>()?.Remove();
                 return serve(context);
             }));
     }
@@ -83,9 +110,9 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
                 if (FileDescriptors.Admit(connection.Features.Get<IConnectionSocketFeature>()!.Socket, kind))
                 {
                     var unused = new Unused(connection);
-                    _unused[unused] = 0;
+                    unused.Add();
                     connection.Features.Set(unused);
-                    connection.ConnectionClosed.Register(() => unused.TryRemove());
+                    connection.ConnectionClosed.Register(unused.Remove);
                     return connection;
                 }
 
