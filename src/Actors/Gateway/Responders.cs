@@ -47,11 +47,15 @@ internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
 /// <summary>Responds to a request that did not come in a batch.</summary>
 internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) : ReservingResponder(memory)
 {
+    private IActorRef _sender = sender;
+
     public override void Respond(IMessage response)
     {
         if (!Memory.IsMetered || response is IRegionResponse { RegionError: not null })
             Release();
-        sender.Tell(response);
+        // The sender of an Ask holds on to its response. An answered request lives as long as the others of its batch, so it must let go
+        // of the sender: otherwise the response would stay on the heap after its memory was released.
+        Interlocked.Exchange(ref _sender, ActorRefs.Nobody).Tell(response);
     }
 }
 
