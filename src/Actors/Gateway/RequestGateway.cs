@@ -115,7 +115,8 @@ internal sealed class RequestGateway : UntypedActor
                 ScheduleSendToPeers();
                 break;
             case RoutedPart part:
-                Accept(part.Request, new DirectResponder(Sender, memory), isAdmitted: true);
+                var ofPart = part.Memory is { } account ? new ResponseMemory(account, IsMetered: true) : memory;
+                Accept(part.Request, new DirectResponder(Sender, ofPart), isAdmitted: true);
                 ScheduleSendToPeers();
                 break;
             case MailboxDrained:
@@ -305,7 +306,10 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     private RequestRouter NewRouter(StoreServices services) => new(
-        new ActorTransport(Context.System, _pd, _settings.Gateway, services.ClusterId, services.StoreId, Self),
+        new ActorTransport(Context.System, _pd, _settings.Gateway, services.ClusterId, services.StoreId, Self)
+        {
+            ResponseMemory = _node.ResponseMemory,
+        },
         services.ApiVersion, _settings.Gateway.DefaultDeadline);
 
     /// <summary>

@@ -4,6 +4,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Routing;
+using TiKvActors.Storage.Resources;
 using Error = TiKvActors.Protocol.Errorpb.Error;
 
 namespace TiKvActors.Actors.Routing;
@@ -33,6 +34,9 @@ internal sealed class ActorTransport(
 
     public ulong ClusterId => clusterId;
 
+    /// <summary>If set, the responses of this node's regions count against this quota until their caller has got them.</summary>
+    public MemoryQuota? ResponseMemory { get; init; }
+
     public CallEnvironment Environment { get; } = new NodeEnvironment(time ?? TimeProvider.System, settings);
 
     public RegionRouter NewRouter(KeySpace keys) => new(keys, this, this, Environment);
@@ -43,13 +47,15 @@ internal sealed class ActorTransport(
         var loss = isLocal ? CancellationToken.None
             : _connections.LossOf(address) ?? throw new StoreUnreachableException(address, "the connection was lost");
         using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, loss);
+        // While the thread pool is busy, responses wait for it, and the readers go on making more.
+        using var memory = isLocal && ResponseMemory is { } quota ? new MemoryAccount(quota) : null;
         IRegionResponse response;
         try
         {
             end.Token.ThrowIfCancellationRequested();
             delivery.TryMarkSent();
             response = isLocal
-                ? await gateway!.Ask<IRegionResponse>(new RoutedPart(request), Timeout.InfiniteTimeSpan, end.Token)
+                ? await gateway!.Ask<IRegionResponse>(new RoutedPart(request, memory), Timeout.InfiniteTimeSpan, end.Token)
                 : await system.ActorSelection(NodePaths.Kv(system, address))
                     .Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, end.Token);
         }
