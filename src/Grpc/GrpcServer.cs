@@ -2,6 +2,7 @@ using Grpc.Reflection;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
@@ -57,6 +58,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
         web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
+        web.Use(serve => context => ServeUntilSentAsync(context, serve));
         foreach (var service in services)
             web.MapGrpcService(service.Define(web.Lifetime.ApplicationStopping));
         web.MapGrpcHealthChecksService();
@@ -64,6 +66,18 @@ internal sealed class GrpcServer : IAsyncDisposable
         pages?.Invoke(web);
         await web.StartAsync(settings.Host, settings.Port, portKey).ConfigureAwait(false);
         return new GrpcServer(web, endpoint!.IPEndPoint?.Port ?? 0);
+    }
+
+    /// <summary>
+    /// Keeps a call with a large response open until the client has taken it. Otherwise a unary call would end, and release the memory that
+    /// it has reserved, while Kestrel still holds its whole response.
+    /// </summary>
+    private static async Task ServeUntilSentAsync(HttpContext context, RequestDelegate serve)
+    {
+        const int LargeBytes = 64 << 10;
+        await serve(context).ConfigureAwait(false);
+        if (context.Response.BodyWriter is { CanGetUnflushedBytes: true, UnflushedBytes: > LargeBytes } body)
+            await body.FlushAsync().ConfigureAwait(false);
     }
 
     /// <summary>Ends all streams and waits a moment for other calls. Calls that are still open then lose their connection.</summary>

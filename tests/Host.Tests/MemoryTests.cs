@@ -58,6 +58,32 @@ public sealed class MemoryTests(ITestOutputHelper print)
         await AssertUnharmedAsync(server);
     }
 
+    /// <summary>The call of such a response has ended, but its bytes are still in the web server's buffers.</summary>
+    [Fact]
+    public async Task Unary_response_keeps_its_memory_reserved_until_the_client_has_read_it()
+    {
+        await using var server = new SingleServer(print);
+        await server.StartAsync(environment: new() { ["DOTNET_GCHeapHardLimit"] = "0x60000000" });
+        await using var client = await server.ConnectAsync();
+        foreach (var key in _keys)
+            await client.Raw.PutAsync(key.Memory, new byte[1_000_000]);
+        var scan = new RawScanRequest { Context = await server.ContextAsync(), Limit = 100 };
+
+        // As a stream, the method's response is read only on demand.
+        var method = new Method<RawScanRequest, byte[]>(
+            MethodType.ServerStreaming, "tikvpb.Tikv", "RawScan", Marshallers.Create(r => r.ToByteArray(), RawScanRequest.Parser.ParseFrom),
+            Marshallers.Create<byte[]>(bytes => bytes, bytes => bytes));
+        using (var channel = SingleServer.ChannelTo(server.StorePort))
+        {
+            for (var i = 0; i < Readers; i++)
+                await channel.CreateCallInvoker().AsyncServerStreamingCall(method, null, default, scan).ResponseHeadersAsync;
+            Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
+        }
+
+        await Eventually.TrueAsync(async () => await ResponseBytesAsync(server) == 0, "all responses are released");
+        await AssertUnharmedAsync(server);
+    }
+
     /// <summary>.NET takes this variable for the limit of a container.</summary>
     [Fact]
     public async Task Node_in_a_small_container_derives_its_limits_and_survives_many_large_writes()
