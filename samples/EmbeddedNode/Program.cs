@@ -1,39 +1,56 @@
-// An application that runs a node of a cluster in its own process. Start a cluster of one node:
+// An Akka.Hosting application with a node in its own process. Two entities, which live with their data, exchange a Hyperion message.
 //     dotnet run --project samples/EmbeddedNode
-// Then start a second application in another terminal. It uses the cluster without a store of its own:
-//     dotnet run --project samples/EmbeddedNode -- --client 127.0.0.1:2551
 
 using System.Text;
+using Akka.Actor;
+using Akka.Cluster.Sharding;
+using Akka.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Actors.Sharding;
+using TiKvActors.Client;
 using TiKvActors.Hosting;
+using TiKvActors.Protocol.Keys;
 
-var builder = Host.CreateApplicationBuilder();
-builder.Services.AddTiKvActors(args is ["--client", var pd]
-    ? new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@{pd}"] }
-    : new TikvNodeOptions { DataDirectory = args is ["--data", var directory] ? directory : "data/embedded" });
-builder.Services.AddHostedService<Counter>();
-await builder.Build().RunAsync();
-
-/// <summary>Counts in the cluster how often the sample was started.</summary>
-internal sealed class Counter(TikvService tikv, ILogger<Counter> log) : BackgroundService
+var builder = Host.CreateApplicationBuilder(args);
+builder.Configuration["Tikv:DataDirectory"] ??= "data/embedded";
+builder.Services.AddAkka("greetings", akka => akka.WithTikv(builder.Configuration.GetSection("Tikv"), node =>
 {
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    node.Setups.Add(TikvHyperion.Allow(typeof(Greet), typeof(Greeting)));
+    node.WithActors((system, client) => TikvSharding.Get(system).StartAsync(
+        "person", _ => Props.Create(() => new Person(client)), new PlacementExtractor(Person.Shards)));
+}));
+
+using var host = builder.Build();
+await host.StartAsync();
+var tikv = host.Services.GetRequiredService<ActorSystem>().GetTikv();
+await tikv.ReadyAsync();
+Console.WriteLine(await Person.All(tikv.System).Ask<string>(Person.To("ada", new Greet("ada", "grace")), TimeSpan.FromSeconds(30)));
+await host.StopAsync();
+
+internal sealed record Greet(string From, string To);
+
+internal sealed record Greeting(string From, string To);
+
+/// <summary>An entity that greets others, and counts in the store how often it was greeted.</summary>
+internal sealed class Person : ReceiveActor
+{
+    public static readonly PlacementShards Shards = new(prefixBytes: 8);
+
+    public Person(ITikvClient client)
     {
-        await tikv.ReadyAsync(stoppingToken);
-        await using var client = await tikv.ConnectAsync(cancellation: stoppingToken);
-        var key = "runs"u8.ToArray();
-        while (true)
+        Receive<Greet>(greet => All(Context.System).Forward(To(greet.To, new Greeting(greet.From, greet.To))));
+        ReceiveAsync<Greeting>(async greeting =>
         {
-            var before = await client.Raw.GetAsync(key, stoppingToken);
-            var runs = before is null ? 1 : int.Parse(Encoding.UTF8.GetString(before)) + 1;
-            var swap = await client.Raw.CompareAndSwapAsync(
-                key, expected: before, Encoding.UTF8.GetBytes($"{runs}"), cancellationToken: stoppingToken);
-            if (!swap.Swapped)
-                continue;
-            log.LogInformation("this sample was started {Runs} times; press Ctrl-C to stop it", runs);
-            return;
-        }
+            var count = await client.Raw.GetObjectAsync<int>(greeting.To) + 1;
+            await client.Raw.PutObjectAsync(greeting.To, count);
+            Sender.Tell($"{greeting.From} greets {greeting.To}, who has been greeted {count} times");
+        });
     }
+
+    public static IActorRef All(ActorSystem system) => ClusterSharding.Get(system).ShardRegion("person");
+
+    public static ShardingEnvelope To(string name, object message) =>
+        new(Shards.EntityId(KeyMode.Raw, KeyspaceId.Default, Encoding.UTF8.GetBytes(name), name), message);
 }

@@ -47,11 +47,13 @@ public sealed class GrpcNode : IAsyncDisposable
     private readonly List<GrpcServer> _otherServers = [];
     private readonly Func<ActorSystem> _system;
     private readonly GrpcNodeSettings _settings;
+    private readonly StoreCallRules _rules;
     private GrpcServer? _store;
     private Task _registration = Task.CompletedTask;
     private Task? _closed;
 
-    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings) => (_system, _settings) = (system, settings);
+    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings) =>
+        (_system, _settings, _rules) = (system, settings, new StoreCallRules(settings.MaxResponseBytes, _redirections));
 
     /// <summary>Completes when TiKV's clients are served. It never fails.</summary>
     public Task Serving { get; private set; } = Task.CompletedTask;
@@ -64,6 +66,9 @@ public sealed class GrpcNode : IAsyncDisposable
 
     /// <summary>The addresses at which clients on other machines reach the ports.</summary>
     public ClientAddresses Advertised => _settings.Advertised;
+
+    /// <summary>The way to the store for clients in this process; null on a node without a store.</summary>
+    internal LocalStore? LocalStore { get; private set; }
 
     /// <param name="system">Returns the node's actor system, which runs <see cref="Tikv"/>. It may return another one at each call.</param>
     /// <returns>The node, once its ports are open.</returns>
@@ -98,7 +103,7 @@ public sealed class GrpcNode : IAsyncDisposable
     /// Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD names.
     /// </summary>
     /// <returns>host:port of each. Empty if PD did not answer in time.</returns>
-    public async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
+    internal async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
     {
         var actors = new NodeActors(_system);
         string[] own = actors.Node.KeepsData ? [PdAddress] : [];
@@ -131,6 +136,7 @@ public sealed class GrpcNode : IAsyncDisposable
                 _settings.StorePort, "tikv.grpc.port", [StoreService(actors)],
                 _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }), pages: null).ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
+            LocalStore = new LocalStore(actors, _rules, Advertised.Store, _settings.Common.MaxReceiveBytes);
             _otherServers.Add(await ListenAsync(
                 _settings.StatusPort, "tikv.grpc.status-port", [], _ => Task.FromResult(true),
                 pages => StatusPages.Map(pages, actors)).ConfigureAwait(false));
@@ -153,7 +159,7 @@ public sealed class GrpcNode : IAsyncDisposable
 
     private GrpcService StoreService(NodeActors actors)
     {
-        var service = new KvService(actors, _settings.MaxResponseBytes, _redirections);
+        var service = new KvService(actors, _rules);
         return new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service));
     }
 

@@ -4,7 +4,7 @@ using TiKvActors.Grpc.Web;
 namespace TiKvActors.Hosting;
 
 /// <summary>The TLS settings of clients that run on the same machine as a node.</summary>
-public static class ClientTls
+internal static class ClientTls
 {
     /// <summary>
     /// Returns the TLS settings with which a client on the same machine can use the server's ports. The client uses the server's

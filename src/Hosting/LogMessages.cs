@@ -1,20 +1,25 @@
 using Akka.Event;
 using Microsoft.Extensions.Logging;
+using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
 namespace TiKvActors.Hosting;
 
 /// <summary>The log events of this project, each with a stable id: TKA1xx for nodes, TKA8xx for transaction sessions.</summary>
-internal static class LogMessages
+internal static partial class LogMessages
 {
     private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
-
-    private static readonly Action<ILogger, string, Exception?> _nameAwaited =
-        LoggerMessage.Define<string>(Microsoft.Extensions.Logging.LogLevel.Warning, 166, NameAwaitedText);
 
     public static void NameAwaited(this ILoggingAdapter log, string reason) => log.Warning(NameAwaitedText, reason);
 
     /// <summary>Logs to the application's logger, because the node has no actor system yet.</summary>
-    public static void NameAwaited(this ILogger log, string reason) => _nameAwaited(log, reason, null);
+    [LoggerMessage(166, LogLevel.Warning, NameAwaitedText)]
+    public static partial void NameAwaited(this ILogger log, string reason);
+
+    [LoggerMessage(190, LogLevel.Critical, "TKA190 Stopping the application, because its node has failed: {Reason}")]
+    public static partial void NodeFailed(this ILogger log, Exception cause, string reason);
+
+    [LoggerMessage(191, LogLevel.Warning, "TKA191 Stopping the application, because its node has left the cluster")]
+    public static partial void NodeLeft(this ILogger log);
 
     public static void SessionsNotStarted(this ILoggingAdapter log, Exception cause) =>
         log.Error(cause, "TKA801 Cannot start transaction sessions, so this node offers none until it restarts: {Reason}", cause.Message);

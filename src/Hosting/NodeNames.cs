@@ -10,7 +10,7 @@ namespace TiKvActors.Hosting;
 /// Resolves the host names of a node before its actor system starts. Where containers come and go, a node often starts before its name
 /// exists, or while the name still has the address of an earlier container.
 /// </summary>
-public static class NodeNames
+internal static class NodeNames
 {
     private const string Tcp = "akka.remote.dot-netty.tcp";
     private const string UseIPv6 = $"{Tcp}.dns-use-ipv6";

@@ -13,7 +13,7 @@ namespace TiKvActors.Hosting;
 /// <param name="Accepted">
 /// PD has registered the node's store, if it has one, and the meta group has accepted the node's member, if it has one.
 /// </param>
-public sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown, bool Accepted)
+internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown, bool Accepted)
 {
     /// <summary>The reasons why PD refuses the store, or the meta group the member. Empty if there is none, or no response yet.</summary>
     public IReadOnlyList<string> Refusals { get; init; } = [];

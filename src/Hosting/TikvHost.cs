@@ -6,7 +6,6 @@ using Akka.Actor.Setup;
 using Akka.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
 using TiKvActors.Grpc;
 using TiKvActors.Hosting.Sessions;
@@ -18,27 +17,20 @@ namespace TiKvActors.Hosting;
 /// Runs a node in this process. The node is an actor system. If that can no longer be a member of its cluster, for example because other
 /// nodes removed it while the process was paused, this class restarts it with the same directory and address. Thread-safe.
 /// </summary>
-public sealed class TikvHost : IAsyncDisposable
+internal sealed class TikvHost : IAsyncDisposable
 {
-    /// <summary>The name of the actor systems that this class starts. All nodes of a cluster must use the same name.</summary>
-    public const string SystemName = "tikv";
-
     private const string CertificatePath = "akka.remote.dot-netty.tcp.ssl.certificate.path";
 
-    private static readonly Config _withTls = ConfigurationFactory.ParseString("akka.remote.dot-netty.tcp.enable-ssl = on");
-
-    private readonly Config _config;
-    private readonly Setup[] _setups;
-    private readonly string _systemName;
+    private readonly NodePlan _plan;
+    private readonly Func<Task>? _restarted;
+    private readonly bool _ownsSystem;
     private readonly CancellationTokenSource _stop = new();
     private volatile ActorSystem _system;
+    private volatile GrpcNode? _clients;
     private bool _handsOver = true;
-    private ClientAccess? _access;
 
-    private TikvHost(ActorSystem system, string systemName, Config config, Setup[] setups)
-    {
-        (_system, _systemName, _config, _setups) = (system, systemName, config, setups);
-    }
+    private TikvHost(ActorSystem system, NodePlan plan, bool ownsSystem, Func<Task>? restarted) =>
+        (_system, _plan, _ownsSystem, _restarted) = (system, plan, ownsSystem, restarted);
 
     /// <summary>The current actor system. A restart replaces it.</summary>
     public ActorSystem System => _system;
@@ -59,27 +51,11 @@ public sealed class TikvHost : IAsyncDisposable
     /// <summary>
     /// The ports for clients; null if the node has none (<c>tikv.grpc.enabled</c>). They stay open while the actor system restarts.
     /// </summary>
-    public GrpcNode? Clients { get; private set; }
-
-    /// <summary>
-    /// Connects clients within this process to the cluster, for example transaction sessions. Null if the node has no ports for clients.
-    /// </summary>
-    public ClientAccess? Access
-    {
-        get => _access;
-        private set
-        {
-            _access = value;
-            if (Tikv.Get(_system).Membership is not null)
-                TikvSessions.Get(_system).Access = value;
-        }
-    }
+    public GrpcNode? Clients => _clients;
 
     /// <summary>Starts the node's actor system. Its host names must resolve: see <see cref="NodeNames"/>.</summary>
-    /// <param name="config">
-    /// The result of <see cref="TikvNodeOptions.ToConfig"/>, or an application's own configuration with the reference configurations as
-    /// fallback.
-    /// </param>
+    /// <param name="config">The result of <see cref="TikvNodeOptions.ToConfig"/>.</param>
+    /// <param name="restarted">Called after each restart of the actor system. If it fails, the node ends with its exception.</param>
     /// <returns>
     /// The node, once its engines are open. Other nodes may still be missing, and the node may not be a member of the cluster yet.
     /// </returns>
@@ -88,46 +64,19 @@ public sealed class TikvHost : IAsyncDisposable
     /// A setting is missing, malformed or out of range, or a port would have no TLS where that isn't allowed.
     /// </exception>
     /// <exception cref="IOException">A port for clients can't be opened, or its certificates can't be read.</exception>
-    public static async Task<TikvHost> StartAsync(Config config, string systemName = SystemName, params Setup[] setups)
-    {
-        TikvHost? host = null;
-        try
+    public static Task<TikvHost> StartAsync(Config config, IEnumerable<Setup>? setups = null, Func<Task>? restarted = null) =>
+        OpenAsync(async () =>
         {
-            config = await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false);
-            var grpc = GrpcNodeSettings.From(config);
-            if (grpc.Common.Tls is { } tls)
-                (config, setups) = (_withTls.WithFallback(config), [.. setups, tls.ForActors()]);
-            else if (grpc.Enabled)
-                PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
-            if (grpc.Enabled)
-                setups = [.. setups, grpc.Advertised];
-            host = new TikvHost(Create(systemName, config, setups), systemName, config, setups);
-            var tikv = host.StartNode();
-            if (tikv.KeepsData)
-                await tikv.Started.ConfigureAwait(false);
-            if (grpc.Enabled)
-            {
-                // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
-                var clients = await Task.Factory.StartNew(
-                        () => GrpcNode.StartAsync(() => host._system, grpc), CancellationToken.None,
-                        TaskCreationOptions.LongRunning, TaskScheduler.Default)
-                    .Unwrap().ConfigureAwait(false);
-                host.Clients = clients;
-                host.Access = new ClientAccess(clients, new TikvClientOptions { Tls = grpc.Common.Tls.ForClients() });
-            }
-        }
-        catch (Exception e)
-        {
-            if (host is not null)
-                await host._system.Terminate().ConfigureAwait(false);
-            if (e is ArgumentException or FormatException)
-                throw new ConfigurationException(e.Message, e);
-            throw;
-        }
+            var plan = NodePlan.Of(await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false), setups ?? []);
+            return new TikvHost(Create(plan), plan, ownsSystem: true, restarted);
+        });
 
-        host.Ended = host.RunAsync();
-        return host;
-    }
+    /// <summary>
+    /// Starts a node in an application's actor system, which was created from <paramref name="plan"/>. That system can't be restarted, so
+    /// the node terminates it instead, and <see cref="Ended"/> fails with an <see cref="InvalidOperationException"/>.
+    /// </summary>
+    public static Task<TikvHost> StartInAsync(ActorSystem system, NodePlan plan) =>
+        OpenAsync(() => Task.FromResult(new TikvHost(system, plan, ownsSystem: false, restarted: null)));
 
     /// <summary>Stops the node gracefully: first transfers its leaderships to other nodes, then leaves the cluster.</summary>
     /// <param name="handsOver">False if the whole cluster stops. The node then stops without transferring its leaderships.</param>
@@ -146,13 +95,49 @@ public sealed class TikvHost : IAsyncDisposable
         await Task.WhenAny(Ended).ConfigureAwait(false);
     }
 
-    private static ActorSystem Create(string name, Config config, Setup[] setups)
+    private static async Task<TikvHost> OpenAsync(Func<Task<TikvHost>> create)
     {
-        var all = setups.Aggregate(
-            BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections), (others, setup) => others.And(setup));
+        TikvHost? host = null;
         try
         {
-            return ActorSystem.Create(name, all);
+            host = await create().ConfigureAwait(false);
+            await host.OpenStorageAndPortsAsync().ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            if (host is { _ownsSystem: true })
+                await host._system.Terminate().ConfigureAwait(false);
+            if (e is ArgumentException or FormatException)
+                throw new ConfigurationException(e.Message, e);
+            throw;
+        }
+
+        host.Ended = host.RunAsync();
+        return host;
+    }
+
+    private async Task OpenStorageAndPortsAsync()
+    {
+        var tikv = StartNode();
+        if (tikv.KeepsData)
+            await tikv.Started.ConfigureAwait(false);
+        if (!_plan.Grpc.Enabled)
+            return;
+        // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
+        _clients = await Task.Factory.StartNew(
+                () => GrpcNode.StartAsync(() => _system, _plan.Grpc), CancellationToken.None,
+                TaskCreationOptions.LongRunning, TaskScheduler.Default)
+            .Unwrap().ConfigureAwait(false);
+        ConnectSessions();
+    }
+
+    private static ActorSystem Create(NodePlan plan)
+    {
+        var all = plan.Setups.Aggregate(
+            BootstrapSetup.Create().WithConfig(plan.Config).And(RemotingLog.WithoutLostConnections), (others, setup) => others.And(setup));
+        try
+        {
+            return ActorSystem.Create(TikvMembership.SystemName, all);
         }
         catch (TargetInvocationException e) when (e.InnerException is ConfigurationException refusal)
         {
@@ -161,7 +146,7 @@ public sealed class TikvHost : IAsyncDisposable
         // Remoting wraps the cause in several exceptions.
         catch (AggregateException e) when (e.GetBaseException().GetBaseException() is CryptographicException cause)
         {
-            var file = config.GetString(CertificatePath);
+            var file = plan.Config.GetString(CertificatePath);
             var problem = File.Exists(file) ? $"cannot be loaded as a PKCS #12 file (.pfx): {cause.Message}" : "is missing";
             throw new ConfigurationException($"{CertificatePath}: {file} {problem}", e);
         }
@@ -170,11 +155,19 @@ public sealed class TikvHost : IAsyncDisposable
     private TikvExtension StartNode()
     {
         var tikv = Tikv.Get(_system);
-        if (tikv.Membership is not null)
-            TikvSessions.Get(_system).Access = _access;
+        ConnectSessions();
         // In this phase PD has moved to another node, too, so clients no longer need the ports of this one.
         CoordinatedShutdown.Get(_system).AddTask(CoordinatedShutdown.PhaseClusterExitingDone, "tikv-host", LeaveAsync);
         return tikv;
+    }
+
+    private void ConnectSessions()
+    {
+        if (Tikv.Get(_system).Membership is null)
+            return;
+        TikvSessions.Get(_system).CreateClient = _clients is { } ports
+            ? () => NodeTransport.CreateClient(new TikvClientOptions(), _plan.Grpc, () => ports)
+            : null;
     }
 
     private async Task<Done> LeaveAsync()
@@ -194,6 +187,7 @@ public sealed class TikvHost : IAsyncDisposable
         }
         finally
         {
+            await _system.Terminate().ConfigureAwait(false);
             await CloseClientsAsync().ConfigureAwait(false);
         }
     }
@@ -202,14 +196,19 @@ public sealed class TikvHost : IAsyncDisposable
     {
         while (await EndOfSystemAsync(_system).ConfigureAwait(false) is { } reason)
         {
+            if (!_ownsSystem)
+                throw new InvalidOperationException(
+                    $"this actor system cannot be a member of the cluster any more: {reason.Why}. Start the application again to rejoin");
             Restarting?.Invoke(reason);
             // The next system could not listen without its name. Until the name resolves, this one serves what it can.
             await WaitForNamesAsync().ConfigureAwait(false);
             await _system.Terminate().ConfigureAwait(false);
             if (_stop.IsCancellationRequested)
                 return;
-            _system = Create(_systemName, _config, _setups);
+            _system = Create(_plan);
             StartNode();
+            if (_restarted is not null)
+                await _restarted().ConfigureAwait(false);
         }
     }
 
@@ -217,7 +216,7 @@ public sealed class TikvHost : IAsyncDisposable
     {
         try
         {
-            await NodeNames.WaitAsync(_config, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
+            await NodeNames.WaitAsync(_plan.Config, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {

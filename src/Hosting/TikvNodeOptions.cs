@@ -1,7 +1,12 @@
 using System.Globalization;
+using System.Net;
 using System.Text;
+using Akka.Actor;
+using Akka.Actor.Setup;
 using Akka.Configuration;
+using Microsoft.Extensions.Configuration;
 using TiKvActors.Actors;
+using TiKvActors.Client;
 using TiKvActors.Grpc;
 using TiKvActors.Hosting.Sessions;
 using TiKvActors.Protocol;
@@ -9,77 +14,174 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The options of a node. All other settings are HOCON: set them in <see cref="TikvNodeOptions.Config"/>. The file for the node's roles (in
-/// hocon/) and the reference.conf files have the defaults.
+/// The options of a node. They are checked when the application starts, and later changes have no effect. Not thread-safe.
 /// </summary>
 public sealed record TikvNodeOptions
 {
     private const int MaxInitialStores = 3;
 
-    /// <summary>The node's <see cref="TikvRoles"/>: pd and store together, only one of them, or client.</summary>
-    public IReadOnlyCollection<string> Roles { get; init; } = [TikvRoles.Pd, TikvRoles.Store];
+    private static readonly Lazy<Config> _known = new(() => new TikvNodeOptions().ToConfig());
+
+    /// <summary>The node's <see cref="TikvRoles"/>: pd and store together (the default), only one of them, or client.</summary>
+    public IReadOnlyCollection<string> Roles { get; set; } = [TikvRoles.Pd, TikvRoles.Store];
 
     /// <summary>The directory of the node's data. Required except for clients. It is created if it doesn't exist.</summary>
-    public string? DataDirectory { get; init; }
+    public string? DataDirectory { get; set; }
 
     /// <summary>
     /// The name or address under which other nodes and clients reach this node, and on which it listens. An IPv6 address needs no brackets.
-    /// <see cref="TikvService"/> waits until a name resolves to an address of this machine.
+    /// The node waits until a name resolves to an address of this machine.
     /// </summary>
-    public string Host { get; init; } = "127.0.0.1";
+    public string Host { get; set; } = "127.0.0.1";
 
     /// <summary>
     /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role client.
     /// </summary>
-    public int Port { get; init; } = 2551;
+    public int Port { get; set; } = 2551;
 
     /// <summary>The port that other nodes connect to, if it differs from <see cref="Port"/>, for example behind a port mapping.</summary>
-    public int? PublicPort { get; init; }
+    public int? PublicPort { get; set; }
 
     /// <summary>
     /// The PD nodes as <c>id@host:port</c>, the same list on all nodes (<c>tikv.meta.members</c>). If it is empty, the list in
-    /// <see cref="Config"/> applies. If there is none either, a node with the role pd is the only PD node, with id 1.
+    /// <see cref="Settings"/> applies. If there is none either, a node with the role pd is the only PD node, with id 1.
     /// </summary>
-    public IReadOnlyList<string> Members { get; init; } = [];
+    public IReadOnlyList<string> Members { get; set; } = [];
 
     /// <summary>The API mode of the cluster: v2, v1 or v1ttl. Null: the mode of the existing cluster, or v2 for a new one.</summary>
-    public string? ApiMode { get; init; }
+    public string? ApiMode { get; set; }
 
     /// <summary>
     /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the number of PD nodes,
     /// but at most three.
     /// </summary>
-    public int? InitialStores { get; init; }
+    public int? InitialStores { get; set; }
 
     /// <summary>
     /// Whether the node opens ports for clients. Null: as <c>tikv.grpc.enabled</c> says, which is on by default.
     /// </summary>
-    public bool? ServesClients { get; init; }
+    internal bool? ServesClients { get; set; }
 
     /// <summary>
     /// A number that is added to the ports for clients (<c>tikv.grpc</c>), so that nodes on one machine have different ports. If
-    /// <see cref="Port"/> is 0, the node also chooses free ports for clients, unless <see cref="Config"/> sets them.
+    /// <see cref="Port"/> is 0, the node also chooses free ports for clients, unless <see cref="Settings"/> sets them.
     /// </summary>
-    public int ClientPortOffset { get; init; }
+    public int ClientPortOffset { get; set; }
 
     /// <summary>
     /// The name or address that clients use to reach this node, if it differs from <see cref="Host"/> (<c>tikv.grpc.advertised-host</c>).
     /// </summary>
-    public string? AdvertisedHost { get; init; }
+    public string? AdvertisedHost { get; set; }
 
     /// <summary>
-    /// Further settings, or null. They override the defaults. The other properties of this class override them.
+    /// Further settings in HOCON, for example <c>tikv.resources.share = 0.25</c>. They override the defaults, and the other properties of
+    /// this class override them. An unknown name under <c>tikv</c> is an error.
     /// </summary>
-    public Config? Config { get; init; }
+    public string? Settings { get; set; }
+
+    /// <summary>
+    /// The options of the client that comes with the node. Leave its endpoints empty: it finds PD through the node. Unless they are set, it
+    /// uses the node's certificates and the application's loggers.
+    /// </summary>
+    public TikvClientOptions Client { get; set; } = new();
+
+    /// <summary>Further setups of the node's actor system, for example serializers for the messages of entities.</summary>
+    public IList<Setup> Setups { get; } = [];
+
+    /// <summary>Settings that are parsed already. <see cref="Settings"/> overrides them.</summary>
+    internal Config? Config { get; set; }
+
+    internal List<Func<ActorSystem, ITikvClient, Task>> ActorStarters { get; } = [];
+
+    /// <summary>Starts actors of the application in the node's actor system, for example entities that live with their data.</summary>
+    /// <param name="start">
+    /// Gets the node's actor system and its client. Runs on the thread pool when the node starts, and again whenever the node has replaced
+    /// its actor system. The node may not have joined its cluster yet. An exception stops the application.
+    /// </param>
+    /// <returns>These options.</returns>
+    public TikvNodeOptions WithActors(Func<ActorSystem, ITikvClient, Task> start)
+    {
+        ArgumentNullException.ThrowIfNull(start);
+        ActorStarters.Add(start);
+        return this;
+    }
+
+    /// <summary>
+    /// Returns an action that reads a section, and then calls <paramref name="configure"/>. It throws a
+    /// <see cref="ConfigurationException"/> if a key is unknown, or a value is malformed.
+    /// </summary>
+    internal static Action<TikvNodeOptions> Reading(IConfiguration configuration, Action<TikvNodeOptions>? configure)
+    {
+        ArgumentNullException.ThrowIfNull(configuration);
+        return options =>
+        {
+            try
+            {
+                StrictSettings.Bind(options, configuration);
+            }
+            catch (InvalidRequestException e)
+            {
+                throw new ConfigurationException(e.Message, e);
+            }
+
+            configure?.Invoke(options);
+        };
+    }
+
+    /// <summary>Checks the options of a node in an application, and returns the configuration of its actor system.</summary>
+    /// <exception cref="ConfigurationException">An option is missing, malformed or out of range; the message names it.</exception>
+    internal Config ToCheckedConfig()
+    {
+        try
+        {
+            var config = ToConfig();
+            return FindProblem(config) is { } problem ? throw new ConfigurationException($"{nameof(TikvNodeOptions)}.{problem}") : config;
+        }
+        catch (ArgumentException e)
+        {
+            throw new ConfigurationException($"{nameof(TikvNodeOptions)}: {e.Message}", e);
+        }
+        catch (FormatException e)
+        {
+            throw new ConfigurationException($"{nameof(TikvNodeOptions)}.{nameof(Settings)}: {e.Message}", e);
+        }
+    }
 
     /// <summary>Returns the complete configuration of the node's actor system.</summary>
     /// <exception cref="ArgumentException">The combination of roles is not allowed.</exception>
-    public Config ToConfig()
+    /// <exception cref="FormatException"><see cref="Settings"/> is malformed, or has an unknown name.</exception>
+    internal Config ToConfig()
     {
         var role = ConfigurationFactory.FromResource($"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}", typeof(TikvNodeOptions).Assembly);
         var given = Config is null ? role : Config.WithFallback(role);
+        if (!string.IsNullOrWhiteSpace(Settings))
+            given = StrictHocon.Parse(Settings, _known.Value).WithFallback(given);
         return ConfigurationFactory.ParseString(ToHocon(given)).WithFallback(given)
             .WithFallback(SessionSettings.Reference).WithFallback(GrpcNodeSettings.Reference).WithFallback(TikvSettings.Reference());
+    }
+
+    private string? FindProblem(Config config)
+    {
+        var isClient = Roles.Contains(TikvRoles.Client);
+        var hasDirectory = !string.IsNullOrWhiteSpace(config.GetString("tikv.data-directory"));
+        if (!isClient && !hasDirectory)
+            return $"{nameof(DataDirectory)} is not set: a node with the role pd or store needs a directory for its data";
+        if (isClient && hasDirectory)
+            return $"{nameof(DataDirectory)} is set, but a node with the role client keeps no data";
+        if (string.IsNullOrWhiteSpace(Host))
+            return $"{nameof(Host)} is empty: it must be the name or address under which other nodes reach this one";
+        if (Port < (isClient ? 0 : 1) || Port > IPEndPoint.MaxPort)
+            return $"{nameof(Port)} = {Port} is not allowed: it must be 1 to 65535, or 0 on a node with the role client";
+        if (PublicPort is < 1 or > IPEndPoint.MaxPort)
+            return $"{nameof(PublicPort)} = {PublicPort} is not allowed: it must be 1 to 65535";
+        if (config.GetStringList("tikv.meta.members").Count == 0)
+            return $"{nameof(Members)} is empty: a node without the role pd needs the PD nodes of its cluster, as id@host:port";
+        if (!string.IsNullOrEmpty(Client.Endpoints))
+            return $"{nameof(Client)}.{nameof(Client.Endpoints)} must be empty: the node's client finds PD through the node";
+        if (!GrpcNodeSettings.From(config).Enabled)
+            return $"{nameof(Settings)}: tikv.grpc.enabled must be on, because the node's client reaches PD through these ports";
+        _ = TikvSettings.From(config);
+        return null;
     }
 
     private string ToHocon(Config given)
@@ -102,7 +204,7 @@ public sealed record TikvNodeOptions
         if (DataDirectory is not null)
             Set("tikv.pd.endpoint", Quote(Address));
         if (ApiMode is not null)
-            Set("tikv.pd.api-version", ApiMode);
+            Set("tikv.pd.api-version", Quote(ApiMode));
         if (InitialStores is { } stores)
             Set("tikv.pd.initial-stores", Number(stores));
         else if (!given.HasPath("tikv.pd.initial-stores"))

@@ -1,85 +1,158 @@
+using Akka.Actor;
+using Akka.Configuration;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
+using TiKvActors.Grpc;
 
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Runs a node as a service of an application
-/// (<see cref="TikvServices.AddTiKvActors(Microsoft.Extensions.DependencyInjection.IServiceCollection, TikvNodeOptions)"/>). If the node
-/// stops, for example because an administrator made it leave the cluster, the application stops, too. Thread-safe once started.
+/// The node of an application. It starts and stops with the application's host. If it ends by itself, because its files are damaged or an
+/// administrator made it leave the cluster, it logs the reason and stops the host. After a failure, the exit code is 1. Thread-safe.
 /// </summary>
-public sealed class TikvService : IHostedService, IAsyncDisposable
+public sealed class TikvService
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly TikvNodeOptions _options;
-    private readonly IHostApplicationLifetime _lifetime;
+    private readonly Config _config;
+    private readonly IHostApplicationLifetime? _lifetime;
     private readonly ILogger _log;
-    private TikvHost? _host;
+    private readonly Func<Task<TikvHost>>? _startHost;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Lock _gate = new();
+    private volatile TikvHost? _host;
+    private Task? _started;
+    private Task? _stopped;
+    private Task _watching = Task.CompletedTask;
 
-    internal TikvService(TikvNodeOptions options, IHostApplicationLifetime lifetime, ILogger log) =>
-        (_options, _lifetime, _log) = (options, lifetime, log);
-
-    /// <summary>The running node.</summary>
-    /// <exception cref="InvalidOperationException">The application has not started the service yet.</exception>
-    public TikvHost Host => _host ?? throw new InvalidOperationException("the node has not been started yet");
-
-    /// <summary>
-    /// Starts the node, as soon as its host name resolves. Completes when its storage is open; <see cref="ReadyAsync"/> waits until the
-    /// node can be used.
-    /// </summary>
-    public async Task StartAsync(CancellationToken cancellationToken)
+    /// <param name="lifetime">The application to stop when the node ends; null if there is none.</param>
+    /// <param name="startHost">Starts the node in the application's actor system. Null: the node gets an actor system of its own.</param>
+    /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
+    internal TikvService(
+        TikvNodeOptions options, ILoggerFactory loggers, IHostApplicationLifetime? lifetime, Func<Task<TikvHost>>? startHost = null)
     {
-        var config = _options.ToConfig();
-        await NodeNames.WaitAsync(config, _log.NameAwaited, cancellationToken).ConfigureAwait(false);
-        _host = await TikvHost.StartAsync(config).ConfigureAwait(false);
-        _ = EndWithNodeAsync(_host);
+        (_options, _lifetime, _startHost) = (options, lifetime, startHost);
+        _log = loggers.CreateLogger(NodeLogger.Category);
+        var logging = NodeLogger.ConfigFor(_log);
+        _config = (options with { Config = options.Config?.WithFallback(logging) ?? logging }).ToCheckedConfig();
+        Client = NodeTransport.CreateClient(
+            options.Client with { LoggerFactory = options.Client.LoggerFactory ?? loggers }, GrpcNodeSettings.From(_config),
+            () => _host?.Clients);
     }
 
-    /// <summary>Transfers the node's leaderships to other nodes, leaves the cluster, and stops the node.</summary>
-    public Task StopAsync(CancellationToken cancellationToken) =>
-        _host is { } host ? Task.WhenAny(host.StopAsync()).WaitAsync(cancellationToken) : Task.CompletedTask;
+    /// <summary>
+    /// The client of the node's cluster. Its calls wait, within their timeouts, until the cluster serves. Calls to regions that this node
+    /// leads don't use the network. The node disposes of the client when it stops.
+    /// </summary>
+    public TikvClient Client { get; }
 
     /// <summary>
-    /// Waits until the node is ready (<see cref="NodeReadiness"/>) and its ports for clients accept requests. After a restart, that
-    /// includes the time that its replicas need to catch up.
+    /// The node's current actor system. Don't keep it or its actors: the node replaces it when other nodes have removed it from the
+    /// cluster, for example after a long pause. <see cref="TikvNodeOptions.WithActors"/> starts actors in each one.
     /// </summary>
-    /// <exception cref="Storage.StorageException">The node has ended, see <see cref="TikvHost.Ended"/>.</exception>
-    /// <exception cref="InvalidOperationException">The node was stopped.</exception>
-    public async Task ReadyAsync(CancellationToken cancellation = default)
+    /// <exception cref="InvalidOperationException">The node has not started yet.</exception>
+    public ActorSystem System => Host.System;
+
+    /// <exception cref="InvalidOperationException">The node has not started yet.</exception>
+    internal TikvHost Host => _host ?? throw new InvalidOperationException("the node has not started yet");
+
+    /// <summary>
+    /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that its replicas need
+    /// to catch up. A new cluster needs all of its PD nodes.
+    /// </summary>
+    /// <param name="cancellationToken">Ends the wait, which has no time limit of its own.</param>
+    /// <exception cref="Storage.StorageException">The node's files are damaged, or belong to another cluster.</exception>
+    /// <exception cref="InvalidOperationException">The node has stopped.</exception>
+    /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
+    public async Task ReadyAsync(CancellationToken cancellationToken = default)
     {
-        while (!(await NodeReadiness.OfAsync(Host).ConfigureAwait(false)).IsReady)
+        while (await MissingAsync().ConfigureAwait(false) is { Length: > 0 })
         {
-            if (Host.Ended.IsCompleted)
-            {
-                await Host.Ended.ConfigureAwait(false);
+            if (Volatile.Read(ref _started) is { IsCompleted: true } started)
+                await started.ConfigureAwait(false);
+            if (_host is { Ended.IsCompleted: true } ended)
+                await ended.Ended.ConfigureAwait(false);
+            if (_host is { Ended.IsCompletedSuccessfully: true } || _stopping.IsCancellationRequested)
                 throw new InvalidOperationException("the node was stopped before it was ready");
-            }
-
-            await Task.Delay(_pollInterval, cancellation).ConfigureAwait(false);
+            await Task.Delay(_pollInterval, cancellationToken).ConfigureAwait(false);
         }
-
-        if (Host.Clients is { } clients)
-            await clients.Serving.WaitAsync(cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Creates a client of the node's cluster. The client keeps working if the node's actor system restarts. The caller must dispose it.
-    /// </summary>
-    /// <param name="options">Null for the options with which the node itself connects to its cluster.</param>
-    /// <exception cref="InvalidOperationException">The node does not serve gRPC clients.</exception>
-    /// <inheritdoc cref="TikvClient.ConnectAsync"/>
-    public Task<TikvClient> ConnectAsync(TikvClientOptions? options = null, CancellationToken cancellation = default) =>
-        Host.Access is { } access
-            ? access.ConnectAsync(options, cancellation)
-            : throw new InvalidOperationException("the node has no ports for gRPC clients (tikv.grpc.enabled = off)");
+    /// <summary>Describes why the node is not ready; empty if it is.</summary>
+    internal async Task<string> MissingAsync()
+    {
+        if (_host is not { } host)
+            return "the node has not started yet";
+        if (host.Ended.IsCompleted)
+            return "the node has stopped";
+        var now = await NodeReadiness.OfAsync(host).ConfigureAwait(false);
+        return !now.IsReady ? now.Missing : host.Clients is { Serving.IsCompleted: false } ? "the node does not serve clients yet" : "";
+    }
 
-    public ValueTask DisposeAsync() => _host?.DisposeAsync() ?? ValueTask.CompletedTask;
+    /// <summary>Starts the node once, as soon as its host name resolves. Completes when its storage and its ports are open.</summary>
+    internal Task StartAsync()
+    {
+        lock (_gate)
+            return _started ??= Task.Run(StartNodeAsync);
+    }
 
-    private async Task EndWithNodeAsync(TikvHost host)
+    /// <summary>Closes the client. Then the node transfers its leaderships, leaves the cluster, and stops. Never fails.</summary>
+    /// <inheritdoc cref="TikvHost.StopAsync" path="/param"/>
+    internal Task StopAsync(bool handsOver = true)
+    {
+        lock (_gate)
+            return _stopped ??= Task.Run(() => StopNodeAsync(handsOver));
+    }
+
+    private async Task StartNodeAsync()
+    {
+        await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
+        _host = await (_startHost?.Invoke() ?? TikvHost.StartAsync(
+            _config, [.. _options.Setups, new NodeLogger.Target(_log)], StartActorsAsync)).ConfigureAwait(false);
+        _watching = StopApplicationWithAsync(_host);
+        await StartActorsAsync().ConfigureAwait(false);
+    }
+
+    private async Task StartActorsAsync()
+    {
+        foreach (var start in _options.ActorStarters)
+            await start(System, Client).ConfigureAwait(false);
+    }
+
+    private async Task StopNodeAsync(bool handsOver)
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        // Closing removes the locks of committed transactions, which needs the node.
+        await Client.DisposeAsync().ConfigureAwait(false);
+        // Whoever started the node gets the exception of the start, and the log has that of the end.
+        await Task.WhenAny(_started ?? Task.CompletedTask).ConfigureAwait(false);
+        if (_host is { } host)
+            await Task.WhenAny(host.StopAsync(handsOver)).ConfigureAwait(false);
+        await _watching.ConfigureAwait(false);
+    }
+
+    private async Task StopApplicationWithAsync(TikvHost host)
     {
         await Task.WhenAny(host.Ended).ConfigureAwait(false);
-        _lifetime.StopApplication();
+        if (_lifetime is null)
+            return;
+        if (host.Ended.Exception?.InnerException is { } cause)
+        {
+            _log.NodeFailed(cause, cause.Message);
+            Environment.ExitCode = 1;
+        }
+        else if (_stopping.IsCancellationRequested || _lifetime.ApplicationStopping.IsCancellationRequested)
+        {
+            return;
+        }
+        else
+        {
+            _log.NodeLeft();
+        }
+
+        // The host may go on to stop on this thread, and then waits for this method.
+        _ = Task.Run(_lifetime.StopApplication);
     }
 }

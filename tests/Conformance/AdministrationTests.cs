@@ -4,6 +4,7 @@ using Grpc.Core;
 using Grpc.Net.Client;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Host.Tests;
 using TiKvActors.Hosting;
@@ -114,7 +115,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
     private static IHost Application(TikvNodeOptions options)
     {
         var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
-        builder.Services.AddTiKvActors(options);
+        builder.Services.AddSingleton(Options.Create(options)).AddTiKvActors(_ => { });
         return builder.Build();
     }
 

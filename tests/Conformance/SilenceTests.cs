@@ -63,7 +63,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                 new GrpcSettings("127.0.0.1", 0),
                 [
                     new GrpcService(Tikv.Descriptor, binder =>
-                        Tikv.BindService(binder, new KvService(actors, 0, new Redirections(TimeProvider.System)))),
+                        Tikv.BindService(binder, new KvService(actors, new StoreCallRules(0, new Redirections(TimeProvider.System))))),
                     new GrpcService(PD.Descriptor, binder => PD.BindService(binder, new PdService(actors, new PdMembers(actors)))),
                 ],
                 _ => Task.FromResult(true), pages: null, (_, _) => { }, "test.host", "test.port");

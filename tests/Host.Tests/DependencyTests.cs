@@ -39,7 +39,8 @@ public class DependencyTests
     [InlineData(
         "TiKvActors.Hosting",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
-        "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding")]
+        "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding",
+        "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection")]
     public void Assembly_references_only_the_allowed_assemblies(string project, params string[] allowed)
     {
         var used = Assembly.Load(project).GetReferencedAssemblies().Select(a => a.Name!)

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Hosting;
@@ -48,16 +49,13 @@ public class ManagementTests
         await application.StartAsync();
         var service = application.Services.GetRequiredService<TikvService>();
         await service.ReadyAsync().WaitAsync(TimeSpan.FromSeconds(60));
-        await using (var client = await service.ConnectAsync())
+        await service.Client.Raw.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
+        using (var member = Application(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@127.0.0.1:{port}"] }))
         {
-            await client.Raw.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
-
-            using var member = Application(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@127.0.0.1:{port}"] });
             await member.StartAsync();
             var memberService = member.Services.GetRequiredService<TikvService>();
             await memberService.ReadyAsync().WaitAsync(TimeSpan.FromSeconds(60));
-            await using (var other = await memberService.ConnectAsync())
-                Assert.Equal("value"u8.ToArray(), await other.Raw.GetAsync("key"u8.ToArray()));
+            Assert.Equal("value"u8.ToArray(), await memberService.Client.Raw.GetAsync("key"u8.ToArray()));
             await member.StopAsync();
         }
 
@@ -136,7 +134,7 @@ public class ManagementTests
     private static IHost Application(TikvNodeOptions options)
     {
         var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
-        builder.Services.AddTiKvActors(options);
+        builder.Services.AddSingleton(Options.Create(options)).AddTiKvActors(_ => { });
         return builder.Build();
     }
 }

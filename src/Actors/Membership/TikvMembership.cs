@@ -12,6 +12,9 @@ namespace TiKvActors.Actors.Membership;
 /// </summary>
 public sealed class TikvMembership : IExtension
 {
+    /// <summary>The name of every member's actor system. Akka delivers messages only to a system with the name in their address.</summary>
+    public const string SystemName = "tikv";
+
     private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<string> _refused = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Cluster _cluster;
@@ -22,6 +25,10 @@ public sealed class TikvMembership : IExtension
     {
         if (system.Provider is not IClusterActorRefProvider)
             throw new ConfigurationException($"akka.actor.provider must be cluster, not {system.Provider.GetType().Name}");
+        if (system.Name != SystemName)
+            throw new ConfigurationException(
+                $"the actor system \"{system.Name}\" cannot join the cluster, whose members must all be named \"{SystemName}\". "
+                    + "Rename it, or keep it and run the node in a second actor system with AddTiKvActors or WithTikv");
         var meta = TikvSettings.ReadMeta(system.Settings.Config);
         if (meta.Members.Count == 0)
             throw new ArgumentException(
@@ -43,7 +50,9 @@ public sealed class TikvMembership : IExtension
     }
 
     /// <exception cref="ArgumentException">No meta group is configured, or <c>akka.cluster.seed-nodes</c> is not empty.</exception>
-    /// <exception cref="ConfigurationException"><c>akka.actor.provider</c> is not <c>cluster</c>.</exception>
+    /// <exception cref="ConfigurationException">
+    /// <c>akka.actor.provider</c> is not <c>cluster</c>, or the system's name is not <see cref="SystemName"/>.
+    /// </exception>
     public static TikvMembership Get(ActorSystem system) => system.WithExtension<TikvMembership, Provider>();
 
     /// <summary>

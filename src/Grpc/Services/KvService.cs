@@ -1,23 +1,17 @@
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
-using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc.Services;
 
-/// <summary>
-/// Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>. TiKV's clients don't understand truncated answers. So requests allow
-/// answers of up to <paramref name="maxResponseBytes"/>, and a request whose answer would be longer fails with <c>server_is_busy</c>.
-/// </summary>
-internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redirections redirections) : Tikv.TikvBase
+/// <summary>Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>.</summary>
+internal sealed class KvService(NodeActors actors, StoreCallRules rules) : Tikv.TikvBase
 {
     /// <summary>How often clients of streams are told the store's health.</summary>
     private static readonly TimeSpan _healthInterval = TimeSpan.FromSeconds(1);
-
-    private static readonly TimeSpan _backoff = TimeSpan.FromSeconds(1);
 
     public override Task<RawGetResponse> RawGet(RawGetRequest request, ServerCallContext context) =>
         AskAsync<RawGetResponse>(request, context);
@@ -162,10 +156,10 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
         where TResponse : IMessage
     {
         var time = CallTime.Of(context);
-        Prepare(request, time.Left);
+        rules.Prepare(request, time.Left);
         var metered = new MeteredRequest(request, MemoryOf(context));
         var response = await NodeActors.AskAsync<TResponse>(actors.Kv, metered, time).ConfigureAwait(false);
-        Inspect(response);
+        rules.Inspect(response);
         return response;
     }
 
@@ -190,7 +184,7 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
             foreach (var request in batch.Requests)
             {
                 if (request.Message() is IRegionRequest message)
-                    Prepare(message, left);
+                    rules.Prepare(message, left);
             }
 
             await stream.SubmitAsync(batch, cancellation).ConfigureAwait(false);
@@ -207,7 +201,7 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
             foreach (var response in batch.Responses)
             {
                 var message = response.Message();
-                Inspect(message);
+                rules.Inspect(message);
                 // A client that asks for the store's health reads it from the batch, not from its answer.
                 if (message is GetHealthFeedbackResponse { HealthFeedback: { } asked })
                     batch.HealthFeedback = asked;
@@ -220,48 +214,4 @@ internal sealed class KvService(NodeActors actors, uint maxResponseBytes, Redire
             return responses.WriteAsync(batch);
         };
     }
-
-    private void Prepare(IRegionRequest request, TimeSpan? timeLeft)
-    {
-        var context = request.Context ??= new Context();
-        if (context.MaxResponseBytes == 0)
-            context.MaxResponseBytes = maxResponseBytes;
-        // Lets the store drop the request when its caller no longer waits.
-        if (context.MaxExecutionDurationMs == 0 && timeLeft is { } left)
-            context.MaxExecutionDurationMs = (ulong)Math.Max(1, left.TotalMilliseconds);
-    }
-
-    private void Inspect(IMessage? response)
-    {
-        if (response is not IRegionResponse answer)
-            return;
-        redirections.Record(answer);
-        RefuseIfTruncated(answer);
-    }
-
-    private static void RefuseIfTruncated(IRegionResponse response)
-    {
-        switch (response)
-        {
-            case RawScanResponse { ResumeKey.IsEmpty: false } scan:
-                (scan.ResumeKey, scan.RegionError) = (ByteString.Empty, Busy());
-                scan.Kvs.Clear();
-                break;
-            case ScanResponse { ResumeKey.IsEmpty: false } scan:
-                (scan.ResumeKey, scan.RegionError) = (ByteString.Empty, Busy());
-                scan.Pairs.Clear();
-                break;
-            case BatchGetResponse get when get.Pairs.Any(p => p.Error is { Retryable.Length: > 0, Conflict: null }):
-                get.Pairs.Clear();
-                get.RegionError = Busy();
-                break;
-            case RawBatchGetResponse get when get.Pairs.Any(p => p.Error is { Retryable.Length: > 0 }):
-                get.Pairs.Clear();
-                get.RegionError = Busy();
-                break;
-        }
-    }
-
-    private static Protocol.Errorpb.Error Busy() =>
-        RegionErrors.ServerIsBusy("the response exceeds tikv.grpc.max-response-size: request fewer keys at a time", _backoff);
 }

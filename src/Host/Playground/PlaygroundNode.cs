@@ -47,7 +47,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             return;
         try
         {
-            _host = await TikvHost.StartAsync(Node().ToConfig(), TikvHost.SystemName, new StatusPagesSetup(MetricsPage.Map));
+            _host = await TikvHost.StartAsync(Node().ToConfig(), [new StatusPagesSetup(MetricsPage.Map)]);
         }
         catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
         {

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Server;
@@ -53,7 +53,8 @@ internal static partial class SeedList
                 && (!ulong.TryParse(seed.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out id) || id == 0)))
         {
             throw new CommandException(
-                ExitCode.BadUsage, $"--seed {seed}: it must be host:port, id@host:port or akka.tcp://{TikvHost.SystemName}@host:port");
+                ExitCode.BadUsage,
+                $"--seed {seed}: it must be host:port, id@host:port or akka.tcp://{TikvMembership.SystemName}@host:port");
         }
 
         var isLoopback = name is Localhost or Loopback && host is Localhost or Loopback;

@@ -112,7 +112,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     {
         try
         {
-            return await TikvHost.StartAsync(node.ToConfig(), TikvHost.SystemName, new StatusPagesSetup(MetricsPage.Map));
+            return await TikvHost.StartAsync(node.ToConfig(), [new StatusPagesSetup(MetricsPage.Map)]);
         }
         catch (ArgumentException e)
         {

@@ -38,7 +38,7 @@ internal static class UserSettings
     {
         try
         {
-            return WithKnownNames(ReadFile(Path.GetFullPath(file), []));
+            return StrictHocon.WithKnownNames(ReadFile(Path.GetFullPath(file), []), _known);
         }
         catch (Exception e) when (IsOfFile(e))
         {
@@ -47,14 +47,7 @@ internal static class UserSettings
     }
 
     /// <exception cref="FormatException">The text is invalid, or has an unknown name under <c>tikv</c>.</exception>
-    public static Config Parse(string text) =>
-        WithKnownNames(Parse(text, name => throw new FormatException($"include \"{name}\" is only possible in a file")));
-
-    private static Config Parse(string text, Func<string, HoconRoot> include)
-    {
-        HoconSyntax.Check(text);
-        return ConfigurationFactory.ParseString(text, include);
-    }
+    public static Config Parse(string text) => StrictHocon.Parse(text, _known);
 
     /// <param name="including">The files that include this one, directly or indirectly.</param>
     private static Config ReadFile(string file, ImmutableList<string> including)
@@ -62,7 +55,7 @@ internal static class UserSettings
         var bytes = File.ReadAllBytes(file);
         if (!Utf8.IsValid(bytes))
             throw new FormatException("the file is not UTF-8");
-        return Parse(Encoding.UTF8.GetString(bytes).TrimStart('\uFEFF'), name => Include(name, including.Add(file)));
+        return StrictHocon.Parse(Encoding.UTF8.GetString(bytes).TrimStart('\uFEFF'), name => Include(name, including.Add(file)));
     }
 
     /// <summary>Reads a file whose name is relative to the folder of the one that includes it.</summary>
@@ -83,27 +76,4 @@ internal static class UserSettings
     }
 
     private static bool IsOfFile(Exception e) => e is IOException or UnauthorizedAccessException or FormatException;
-
-    private static Config WithKnownNames(Config config)
-    {
-        if (config.GetValue("tikv") is { } ours)
-            CheckNames("tikv", ours, _known.GetValue("tikv"));
-        return config;
-    }
-
-    private static void CheckNames(string path, HoconValue given, HoconValue known)
-    {
-        if (!given.IsObject() || !known.IsObject())
-            return;
-        var names = known.GetObject().Items;
-        foreach (var (name, value) in given.GetObject().Items)
-        {
-            if (!names.TryGetValue(name, out var meant))
-                throw new FormatException(
-                    $"{path}.{name} is not a setting; {path} has {string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}");
-            if (value.IsEmpty)
-                throw new FormatException($"{path}.{name} has no value");
-            CheckNames($"{path}.{name}", value, meant);
-        }
-    }
 }

@@ -3,15 +3,15 @@ using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Sharding;
+using TiKvActors.Client;
 
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
 /// Provides transactions for actors that send plain messages to <c>/user/tikv/txn</c> (docs/concepts/transactions.md).
-/// <see cref="TikvHost"/> starts it. An application that runs a node in its own actor system must call <c>TikvSessions.Get(system)</c> on
-/// every node, or list this extension in akka.extensions. Needs a cluster and its meta group.
+/// <see cref="TikvHost"/> starts it. Needs a cluster and its meta group.
 /// </summary>
-public sealed class TikvSessions : IExtension
+internal sealed class TikvSessions : IExtension
 {
     /// <summary>The entity type of the sessions, for <see cref="TikvSharding.MoveToLeadersAsync"/>.</summary>
     public const string TypeName = "tikv-txn";
@@ -32,12 +32,12 @@ public sealed class TikvSessions : IExtension
     }
 
     /// <summary>
-    /// Connects the sessions to the cluster. Null until the node serves gRPC clients; until then, new sessions are refused.
+    /// Creates the client of the sessions. Null until the node serves gRPC clients; until then, new sessions are refused.
     /// </summary>
-    public ClientAccess? Access
+    public Func<TikvClient>? CreateClient
     {
-        get => _host.Access;
-        set => _host.Access = value;
+        get => _host.CreateClient;
+        set => _host.CreateClient = value;
     }
 
     /// <summary>Completes when the endpoint <c>/user/tikv/txn</c> has been started.</summary>

@@ -1,0 +1,64 @@
+using Akka.Actor;
+using Akka.Configuration;
+using Akka.Configuration.Hocon;
+using Akka.Event;
+using Akka.Hosting;
+using TiKvActors.Actors.Nodes;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>Makes an actor system of Akka.Hosting a node itself (<see cref="TikvAkkaExtensions.WithTikvMembership"/>).</summary>
+internal sealed class ClusterMember(NodePlan plan)
+{
+    /// <summary>Settings that Akka.Hosting's methods for remoting and clustering change, and on which the cluster relies.</summary>
+    private static readonly string[] _fixedSettings =
+    [
+        "akka.remote.dot-netty.tcp.hostname",
+        "akka.remote.dot-netty.tcp.port",
+        "akka.cluster.roles",
+        "akka.cluster.split-brain-resolver.active-strategy",
+        "akka.cluster.split-brain-resolver.keep-majority.role",
+    ];
+
+    /// <summary>Puts the node's configuration before what the builder has so far, except for its settings under <c>tikv</c>.</summary>
+    /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
+    public static ClusterMember Configure(AkkaConfigurationBuilder builder, TikvNodeOptions options)
+    {
+        if (builder.Configuration.HasValue && builder.Configuration.Value.GetValue("tikv") is { } earlier)
+            options.Config = Only("tikv", earlier);
+#pragma warning disable VSTHRD002 // The builder can't await. Only the lookup of a host name waits.
+        var plan = NodePlan.Of(NodeNames.WithAddressFamilyAsync(options.ToCheckedConfig()).GetAwaiter().GetResult(), options.Setups);
+#pragma warning restore VSTHRD002
+        builder.AddHocon(plan.Config, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
+        foreach (var setup in plan.Setups)
+            builder.AddSetup(setup);
+        if (!builder.Setups.OfType<LogFilterSetup>().Any())
+            builder.AddSetup(RemotingLog.WithoutLostConnections);
+        return new ClusterMember(plan);
+    }
+
+    /// <exception cref="ConfigurationException">The system can't be a member, for example because of its name.</exception>
+    public Task<TikvHost> StartAsync(ActorSystem system)
+    {
+        foreach (var key in _fixedSettings)
+        {
+            var (needed, actual) = (TextOf(plan.Config.GetValue(key)), TextOf(system.Settings.Config.GetValue(key)));
+            if (actual != needed)
+                throw new ConfigurationException(
+                    $"a call after WithTikvMembership has changed {key} from \"{needed}\" to \"{actual}\": "
+                        + $"remove that setting, or change it in {nameof(TikvNodeOptions)}");
+        }
+
+        return TikvHost.StartInAsync(system, plan);
+    }
+
+    private static string? TextOf(HoconValue value) => value.IsArray() ? string.Join(", ", value.GetStringList()) : value.GetString();
+
+    private static Config Only(string key, HoconValue value)
+    {
+        var (root, entries) = (new HoconValue(), new HoconObject());
+        entries.Items[key] = value;
+        root.AppendValue(entries);
+        return new Config(new HoconRoot(root));
+    }
+}

@@ -1,0 +1,17 @@
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>Reports whether the node is ready, and otherwise what is missing.</summary>
+internal sealed class NodeHealthCheck(TikvService node) : IHealthCheck
+{
+    public const string Name = "tikv-node";
+
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
+        CheckAsync(node, cancellationToken);
+
+    public static async Task<HealthCheckResult> CheckAsync(TikvService node, CancellationToken cancellationToken) =>
+        await node.MissingAsync().WaitAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } missing
+            ? HealthCheckResult.Unhealthy(missing)
+            : HealthCheckResult.Healthy();
+}

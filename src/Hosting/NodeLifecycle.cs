@@ -1,0 +1,28 @@
+using Microsoft.Extensions.Hosting;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>
+/// Starts the node before all services of the host, and stops it after them, in whatever order they were added.
+/// </summary>
+internal sealed class NodeLifecycle(TikvService node) : IHostedLifecycleService, IDisposable, IAsyncDisposable
+{
+    public Task StartingAsync(CancellationToken cancellationToken) => node.StartAsync().WaitAsync(cancellationToken);
+
+    /// <summary>Starts the node on a host that knows no <see cref="IHostedLifecycleService"/>. Disposal stops it there.</summary>
+    public Task StartAsync(CancellationToken cancellationToken) => StartingAsync(cancellationToken);
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => node.StopAsync().WaitAsync(cancellationToken);
+
+    public ValueTask DisposeAsync() => new(node.StopAsync());
+
+#pragma warning disable VSTHRD002 // The caller can't await, and the node stops on the thread pool.
+    public void Dispose() => node.StopAsync().GetAwaiter().GetResult();
+#pragma warning restore VSTHRD002
+}

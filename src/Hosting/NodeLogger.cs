@@ -1,0 +1,78 @@
+using System.Globalization;
+using Akka.Actor;
+using Akka.Actor.Setup;
+using Akka.Configuration;
+using Akka.Dispatch;
+using Akka.Event;
+using Microsoft.Extensions.Logging;
+using AkkaLevel = Akka.Event.LogLevel;
+using LogLevel = Microsoft.Extensions.Logging.LogLevel;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>
+/// Writes the log of a node's actor system to an <see cref="ILogger"/>. Akka.Hosting's logger would use the same category as for the
+/// application's own actors, and no event ids.
+/// </summary>
+internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMessageQueueSemantics>
+{
+    public const string Category = "TiKvActors.Node";
+
+    private const string IdPrefix = "TKA";
+    private const int IdDigits = 3;
+
+    private readonly ILogger _log = Context.System.Settings.Setup.Get<Target>().Value.Log;
+    private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
+
+    /// <summary>Returns the settings with which an actor system logs through this class, and only what the logger wants.</summary>
+    public static Config ConfigFor(ILogger log)
+    {
+        var level = log.IsEnabled(LogLevel.Debug) ? "DEBUG" : log.IsEnabled(LogLevel.Information) ? "INFO" : "WARNING";
+        return ConfigurationFactory.ParseString(
+            $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}");
+    }
+
+    protected override void OnReceive(object message)
+    {
+        if (message is InitializeLogger)
+            Sender.Tell(new LoggerInitialized());
+        else if (message is LogEvent entry)
+            Write(entry);
+        else
+            Unhandled(message);
+    }
+
+    private void Write(LogEvent entry)
+    {
+        var level = LevelOf(entry.LogLevel());
+        if (!_log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
+            return;
+        var text = entry.Message?.ToString() ?? "";
+        List<KeyValuePair<string, object?>> values = [new("LogSource", entry.LogSource)];
+        if (entry.TryGetProperties(out var properties))
+            values.AddRange(properties!.Select(p => KeyValuePair.Create<string, object?>(p.Key, p.Value)));
+        values.Add(new("{OriginalFormat}", entry.GetTemplate()));
+        _log.Log(level, IdOf(text), values, entry.Cause, (_, _) => text);
+    }
+
+    /// <summary>Returns 604 for a message that begins with TKA604, and 0 for a message of Akka.</summary>
+    private static int IdOf(string text) =>
+        text.StartsWith(IdPrefix, StringComparison.Ordinal) && text.Length >= IdPrefix.Length + IdDigits
+        && int.TryParse(text.AsSpan(IdPrefix.Length, IdDigits), CultureInfo.InvariantCulture, out var id)
+            ? id
+            : 0;
+
+    private static LogLevel LevelOf(AkkaLevel level) => level switch
+    {
+        AkkaLevel.DebugLevel => LogLevel.Debug,
+        AkkaLevel.InfoLevel => LogLevel.Information,
+        AkkaLevel.WarningLevel => LogLevel.Warning,
+        _ => LogLevel.Error,
+    };
+
+    /// <summary>Passes the logger to the actor system.</summary>
+    public sealed class Target(ILogger log) : Setup
+    {
+        public ILogger Log => log;
+    }
+}

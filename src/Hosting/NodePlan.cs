@@ -1,0 +1,24 @@
+using Akka.Actor.Setup;
+using Akka.Configuration;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Grpc;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>What a node's actor system is created from, and the settings of its ports for clients.</summary>
+internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, GrpcNodeSettings Grpc)
+{
+    private static readonly Config _withTls = ConfigurationFactory.ParseString("akka.remote.dot-netty.tcp.enable-ssl = on");
+
+    /// <summary>Adds what TLS and the ports for clients need.</summary>
+    /// <exception cref="ConfigurationException">A setting is out of range, or a port would have no TLS where it needs it.</exception>
+    public static NodePlan Of(Config config, IEnumerable<Setup> setups)
+    {
+        var grpc = GrpcNodeSettings.From(config);
+        if (grpc.Common.Tls is { } tls)
+            (config, setups) = (_withTls.WithFallback(config), setups.Append(tls.ForActors()));
+        else if (grpc.Enabled)
+            PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
+        return new NodePlan(config, grpc.Enabled ? [.. setups, grpc.Advertised] : [.. setups], grpc);
+    }
+}

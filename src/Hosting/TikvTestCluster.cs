@@ -1,0 +1,122 @@
+using System.Net;
+using System.Net.Sockets;
+using Akka.Configuration;
+using Microsoft.Extensions.Logging.Abstractions;
+using TiKvActors.Client;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>
+/// A throw-away cluster for tests. It runs in the test's process, on free ports of 127.0.0.1, with its data in a temporary directory. A
+/// start takes a few seconds, so let tests share a cluster. Thread-safe.
+/// </summary>
+/// <example>
+/// <code>
+/// await using var cluster = await TikvTestCluster.StartAsync();
+/// await cluster.Client.Raw.PutAsync("key", "value");
+/// </code>
+/// </example>
+public sealed class TikvTestCluster : IAsyncDisposable
+{
+    private const int MaxPdNodes = 3;
+    private const int PortsPerNode = 4;
+
+    private readonly DirectoryInfo _directory;
+    private readonly Lazy<Task> _disposal;
+
+    private TikvTestCluster(DirectoryInfo directory, IReadOnlyList<TikvService> nodes) =>
+        (_directory, Nodes, _disposal) = (directory, nodes, new Lazy<Task>(StopAsync));
+
+    /// <summary>The connection string for further clients, for example that of the application under test.</summary>
+    public string ConnectionString => string.Join(',', Nodes.Take(MaxPdNodes).Select(node => node.Host.Clients!.PdAddress));
+
+    /// <summary>The client of the first node. The cluster disposes of it.</summary>
+    public TikvClient Client => Nodes[0].Client;
+
+    /// <summary>The nodes, for tests of entities.</summary>
+    public IReadOnlyList<TikvService> Nodes { get; }
+
+    /// <summary>Starts a cluster, and waits until all of its nodes are ready.</summary>
+    /// <param name="options">Null for a cluster of one node.</param>
+    /// <param name="cancellationToken">Ends the wait, which has no time limit of its own, and removes the cluster.</param>
+    /// <returns>The cluster. The caller must dispose of it.</returns>
+    /// <exception cref="ArgumentOutOfRangeException">The number of nodes is not positive.</exception>
+    /// <exception cref="ConfigurationException">An option of a node is invalid.</exception>
+    /// <exception cref="Storage.StorageException">The temporary directory cannot be used.</exception>
+    /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
+    public static async Task<TikvTestCluster> StartAsync(
+        TikvTestClusterOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        options ??= new TikvTestClusterOptions();
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(options.Nodes);
+        var nodes = new List<TikvService>();
+        var cluster = new TikvTestCluster(Directory.CreateTempSubdirectory("tikv-test-"), nodes.AsReadOnly());
+        try
+        {
+            foreach (var node in OptionsOfNodes(options.Nodes, cluster._directory.FullName))
+            {
+                options.ConfigureNode?.Invoke(node);
+                nodes.Add(new TikvService(node, options.LoggerFactory ?? NullLoggerFactory.Instance, lifetime: null));
+            }
+
+            await Task.WhenAll(nodes.Select(node => node.StartAsync())).WaitAsync(cancellationToken).ConfigureAwait(false);
+            await Task.WhenAll(nodes.Select(node => node.ReadyAsync(cancellationToken))).ConfigureAwait(false);
+            return cluster;
+        }
+        catch
+        {
+            await cluster.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    /// <summary>Closes the client, stops the nodes, and deletes their data. Further calls do nothing.</summary>
+    /// <returns>A task that completes when the data is deleted.</returns>
+    public ValueTask DisposeAsync() => new(_disposal.Value);
+
+    private async Task StopAsync()
+    {
+        // Close all clients while the cluster can still remove their locks.
+        await Task.WhenAll(Nodes.Select(node => node.Client.DisposeAsync().AsTask())).ConfigureAwait(false);
+        await Task.WhenAll(Nodes.Select(node => node.StopAsync(handsOver: false))).ConfigureAwait(false);
+        _directory.Delete(recursive: true);
+    }
+
+    private static IEnumerable<TikvNodeOptions> OptionsOfNodes(int count, string directory)
+    {
+        var ports = FindFreePorts(count * PortsPerNode).Chunk(PortsPerNode).ToList();
+        string[] members = [.. ports.Take(MaxPdNodes).Select((own, i) => $"{i + 1}@{IPAddress.Loopback}:{own[0]}")];
+        return ports.Select((own, i) => new TikvNodeOptions
+        {
+            Roles = i < MaxPdNodes ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
+            DataDirectory = Path.Combine(directory, $"node-{i + 1}"),
+            Port = own[0],
+            Members = members,
+            Config = ConfigurationFactory.ParseString(FormattableString.Invariant($$"""
+                tikv.grpc { pd-port = {{own[1]}}, port = {{own[2]}}, status-port = {{own[3]}} }
+                tikv.resources.share = {{0.5 / count}}
+                akka.cluster.periodic-tasks-initial-delay = 100ms
+                """)),
+        });
+    }
+
+    /// <summary>Lets the system choose the ports. They are held until all are chosen, so that they differ.</summary>
+    private static int[] FindFreePorts(int count)
+    {
+        var sockets = new List<Socket>();
+        try
+        {
+            while (sockets.Count < count)
+            {
+                sockets.Add(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
+                sockets[^1].Bind(new IPEndPoint(IPAddress.Loopback, 0));
+            }
+
+            return [.. sockets.Select(socket => ((IPEndPoint)socket.LocalEndPoint!).Port)];
+        }
+        finally
+        {
+            sockets.ForEach(socket => socket.Dispose());
+        }
+    }
+}

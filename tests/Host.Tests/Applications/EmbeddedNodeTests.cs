@@ -1,0 +1,116 @@
+using Akka.Actor;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using TiKvActors.Client;
+using TiKvActors.Hosting;
+using AkkaCluster = Akka.Cluster.Cluster;
+
+namespace TiKvActors.Host.Tests.Applications;
+
+/// <summary>Tests the life of a node that <c>AddTiKvActors</c> has added.</summary>
+[Trait("Tier", "Full")]
+public sealed class EmbeddedNodeTests : IDisposable
+{
+    private readonly TestApplication _application = new();
+
+    public void Dispose() => _application.Dispose();
+
+    [Fact]
+    public async Task Service_that_was_added_before_the_node_uses_the_client_from_its_start_to_its_stop()
+    {
+        using (var host = _application.Build(services => services.AddHostedService<Diary>().AddTiKvActors(_application.Place)))
+        {
+            await host.StartAsync();
+            await host.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Patience);
+            var health = await TestApplication.CheckHealthAsync(host);
+            Assert.Equal((HealthStatus.Healthy, 2), (health.Status, health.Entries.Count));
+            await host.StopAsync();
+            Assert.Equal("the node has stopped", (await TestApplication.CheckHealthAsync(host)).Entries["tikv-node"].Description);
+        }
+
+        Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node", LogLevel.Information, 603, _));
+        Assert.DoesNotContain(_application.Log, entry => entry.Category == "TiKvActors.Node" && entry.Level >= LogLevel.Error);
+        using var again = _application.Build(services => services.AddTiKvActors(_application.Place));
+        await again.StartAsync();
+        Assert.Equal("started, stopped", await again.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("diary"));
+    }
+
+    [Fact]
+    public async Task Health_check_says_what_a_node_without_its_cluster_lacks()
+    {
+        using var host = _application.Build(services => services.AddTiKvActors(node =>
+        {
+            (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, ["1@127.0.0.1:1"]);
+            node.Client.ConnectTimeout = TimeSpan.FromSeconds(1);
+        }));
+        await host.StartAsync();
+        var report = await TestApplication.CheckHealthAsync(host);
+        Assert.All(report.Entries.Values, entry => Assert.Equal(HealthStatus.Unhealthy, entry.Status));
+        Assert.Contains("not a member of the cluster", report.Entries["tikv-node"].Description, StringComparison.Ordinal);
+        await host.StopAsync();
+    }
+
+    [Fact]
+    public async Task Client_reaches_its_own_store_without_the_network_before_and_after_a_restart()
+    {
+        var systems = new List<ActorSystem>();
+        var store = $"127.0.0.1:{20160 + _application.PortOffset}";
+        string WithoutStorePort(string address) => address == store ? "127.0.0.1:1" : address;
+        using var host = _application.Build(services => services.AddTiKvActors(_application.Place).AddTiKvActors(node =>
+        {
+            node.Client.TranslateAddress = WithoutStorePort;
+            node.WithActors((system, client) =>
+            {
+                systems.Add(system);
+                return client.Raw.PutAsync("systems", $"{systems.Count}");
+            });
+        }));
+        await host.StartAsync();
+        var tikv = host.Services.GetRequiredService<TikvService>();
+        await tikv.Client.Transactions.RunAsync(async transaction => await transaction.PutAsync("account", "100"));
+
+        await using (var outsider = new TikvClient(new TikvClientOptions
+        {
+            Endpoints = $"127.0.0.1:{2379 + _application.PortOffset}",
+            TranslateAddress = WithoutStorePort,
+            CallTimeout = TimeSpan.FromSeconds(2),
+        }))
+        {
+            await Assert.ThrowsAnyAsync<TikvException>(() => outsider.Raw.GetAsync("systems"));
+        }
+
+        var cluster = AkkaCluster.Get(tikv.System);
+        cluster.Down(cluster.SelfAddress);
+        await Eventually.TrueAsync(async () => await tikv.Client.Raw.GetStringAsync("systems") == "2", "the second system has written");
+        Assert.Same(systems[1], tikv.System);
+        await tikv.Client.Transactions.RunAsync(async transaction => Assert.Equal("100", await transaction.GetStringAsync("account")));
+        Assert.False(host.Services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping.IsCancellationRequested);
+        await host.StopAsync();
+    }
+
+    [Fact]
+    public async Task Application_stops_if_its_actors_fail_to_start_after_a_restart()
+    {
+        var starts = 0;
+        using var host = _application.Build(services => services.AddTiKvActors(_application.Place).AddTiKvActors(
+            node => node.WithActors((_, _) => ++starts == 1 ? Task.CompletedTask : throw new InvalidDataException("no carts today"))));
+        await host.StartAsync();
+        var tikv = host.Services.GetRequiredService<TikvService>();
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        var cluster = AkkaCluster.Get(tikv.System);
+        cluster.Down(cluster.SelfAddress);
+        await host.WaitForShutdownAsync().WaitAsync(TestApplication.Patience);
+        Assert.EndsWith("no carts today", Assert.Single(_application.Log, e => e.Level == LogLevel.Critical).Text, StringComparison.Ordinal);
+        Assert.True(tikv.System.WhenTerminated.IsCompleted);
+    }
+
+    private sealed class Diary(ITikvClient tikv) : IHostedService
+    {
+        public Task StartAsync(CancellationToken cancellationToken) => tikv.Raw.PutAsync("diary", "started");
+
+        public async Task StopAsync(CancellationToken cancellationToken) =>
+            await tikv.Raw.PutAsync("diary", $"{await tikv.Raw.GetStringAsync("diary")}, stopped");
+    }
+}

@@ -1,0 +1,60 @@
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Client;
+using TiKvActors.Hosting;
+using TiKvActors.Storage;
+
+namespace TiKvActors.Host.Tests.Applications;
+
+/// <summary>Tests that calls to a node's own store follow the same rules as calls by gRPC.</summary>
+[Trait("Tier", "Full")]
+public class LocalCallTests
+{
+    [Fact]
+    public async Task Write_whose_answer_is_lost_is_undetermined()
+    {
+        // No attempt times out in this test.
+        await using var cluster = await StartAsync(node => node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1));
+        var (raw, system) = (cluster.Client.Raw, cluster.Nodes[0].System);
+        var node = Tikv.Get(system);
+        await raw.PutAsync("key", "0");
+        using var disk = new ManualResetEventSlim();
+        node.FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+
+        using var caller = new CancellationTokenSource();
+        var value = "1"u8.ToArray();
+        var abandoned = raw.CompareAndSwapAsync("key", "0", value, cancellationToken: caller.Token);
+        await caller.CancelAsync();
+        Assert.IsType<UndeterminedException>((await Assert.ThrowsAnyAsync<OperationCanceledException>(() => abandoned)).InnerException);
+        value[0] = (byte)'x';
+        disk.Set();
+        await Eventually.TrueAsync(async () => await raw.GetStringAsync("key") == "1", "the abandoned write has happened");
+
+        disk.Reset();
+        var unanswered = raw.CompareAndSwapAsync("key", "1", "2");
+        system.Stop(node.Gateway!);
+        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
+        disk.Set();
+    }
+
+    [Fact]
+    public async Task Limits_of_the_store_port_apply()
+    {
+        await using var cluster = await StartAsync(node =>
+        {
+            node.Settings = "tikv.grpc { max-receive-size = 200 KiB, max-response-size = 100 KiB }";
+            node.Client.CallTimeout = TimeSpan.FromSeconds(5);
+        });
+        var raw = cluster.Client.Raw;
+        await raw.PutAsync("a", new byte[80_000]);
+        await raw.PutAsync("b", new byte[80_000]);
+        var request = Assert.ThrowsAnyAsync<TikvException>(() => raw.PutAsync("c", new byte[300_000]));
+        var response = Assert.ThrowsAnyAsync<TikvException>(() => raw.BatchGetAsync(["a", "b"]));
+        Assert.Contains("tikv.grpc.max-receive-size", (await request).Message, StringComparison.Ordinal);
+        Assert.IsNotType<UndeterminedException>(await request);
+        Assert.Contains("tikv.grpc.max-response-size", (await response).Message, StringComparison.Ordinal);
+        Assert.Equal(0, Tikv.Get(cluster.Nodes[0].System).ResponseMemory.UsedBytes);
+    }
+
+    private static Task<TikvTestCluster> StartAsync(Action<TikvNodeOptions> configure) =>
+        TikvTestCluster.StartAsync(new TikvTestClusterOptions { ConfigureNode = configure }).WaitAsync(TestApplication.Patience);
+}
