@@ -2,6 +2,8 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Hosting;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using TiKvActors.Client;
 
 namespace TiKvActors.Hosting;
 
@@ -11,7 +13,7 @@ public static class TikvAkkaExtensions
     /// <summary>
     /// Adds a node, which runs in a second actor system. The application's serializers, cluster and journal stay as they are. The node
     /// starts with the application's actor system, and stops after the host's services. It logs to the category <c>TiKvActors.Node</c>, and
-    /// has the health check <c>tikv-node</c>. <see cref="GetTikv"/> returns the node and its client.
+    /// has the health checks <c>tikv-node</c> and <c>tikv</c>. <see cref="GetTikv"/> returns the node and its client.
     /// </summary>
     /// <param name="builder">The builder of the application's actor system.</param>
     /// <param name="configure">Sets the node's options.</param>
@@ -80,5 +82,13 @@ public static class TikvAkkaExtensions
     private static AkkaConfigurationBuilder WithNode(this AkkaConfigurationBuilder builder, AttachedNode.Recipe recipe) => builder
         .AddSetup(recipe)
         .WithActors((system, _) => system.GetTikv().StartAsync())
-        .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) => NodeHealthCheck.CheckAsync(system.GetTikv(), token));
+        .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) => NodeHealthCheck.CheckAsync(system.GetTikv(), token))
+        .WithHealthCheck("tikv", (system, _, token) => CheckClientAsync(system.GetTikv().Client, token), timeout: ClientHealthCheck.Timeout);
+
+    private static Task<HealthCheckResult> CheckClientAsync(TikvClient client, CancellationToken cancellationToken)
+    {
+        var check = new ClientHealthCheck(client);
+        var registration = new HealthCheckRegistration("tikv", check, failureStatus: null, tags: null);
+        return check.CheckHealthAsync(new HealthCheckContext { Registration = registration }, cancellationToken);
+    }
 }

@@ -18,7 +18,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     private readonly Lock _gate = new();
     private readonly HashSet<IActorRef> _open = [];
     private long _bytes;
-    private Task<TikvClient>? _client;
+    private TikvClient? _client;
     private TaskCompletionSource? _empty;
 
     public SessionSettings Settings => settings;
@@ -29,7 +29,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     /// <exception cref="TikvException">PD cannot be reached.</exception>
     public async Task<SessionTransaction> BeginAsync(TxnBeginRequest begin)
     {
-        var client = await TransactionsAsync().ConfigureAwait(false);
+        var client = GetTransactions();
         var options = new TransactionOptions
         {
             Pessimistic = begin.Pessimistic,
@@ -40,24 +40,19 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
             await client.BeginAsync(options).ConfigureAwait(false), begin.Session, Math.Min(response, settings.MaxResponseBytes));
     }
 
-    /// <summary>Connects the sessions' client to the cluster. Null until the node serves gRPC clients.</summary>
-    public ClientAccess? Access { get; set; }
+    /// <summary>Creates the sessions' client. Null until the node serves gRPC clients.</summary>
+    public Func<TikvClient>? CreateClient { get; set; }
 
-    /// <summary>
-    /// Returns the transaction API of the shared client. Connects at the first call; after a failure the next call tries again.
-    /// </summary>
-    /// <exception cref="TikvException">PD cannot be reached.</exception>
-    public async Task<ITransactionClient> TransactionsAsync()
+    /// <summary>Returns the transactions of the client that all sessions share.</summary>
+    /// <exception cref="ConnectionFailedException">The node does not serve gRPC clients.</exception>
+    public ITransactionClient GetTransactions()
     {
-        Task<TikvClient> connecting;
         lock (_gate)
         {
-            if (_client is null or { IsFaulted: true } or { IsCanceled: true })
-                _client = ConnectAsync();
-            connecting = _client;
+            _client ??= CreateClient?.Invoke() ?? throw new ConnectionFailedException(
+                "transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)");
+            return _client.Transactions;
         }
-
-        return (await connecting.ConfigureAwait(false)).Transactions;
     }
 
     /// <returns>False if the node already has the maximum number of sessions.</returns>
@@ -112,13 +107,11 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     /// </summary>
     public async Task CloseAsync()
     {
-        Task<TikvClient>? connecting;
+        TikvClient? client;
         lock (_gate)
-            connecting = _client;
-        if (connecting is not { IsCompletedSuccessfully: true })
-            return;
-        var client = await connecting.ConfigureAwait(false);
-        await Task.WhenAny(client.DisposeAsync().AsTask(), Task.Delay(_endGrace)).ConfigureAwait(false);
+            client = _client;
+        if (client is not null)
+            await Task.WhenAny(client.DisposeAsync().AsTask(), Task.Delay(_endGrace)).ConfigureAwait(false);
     }
 
     private async Task<bool> EndsWithinAsync(TimeSpan patience)
@@ -135,9 +128,4 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
 
         return await Task.WhenAny(empty, Task.Delay(patience)).ConfigureAwait(false) == empty;
     }
-
-    private async Task<TikvClient> ConnectAsync() => Access is { } access
-        ? await access.ConnectAsync().ConfigureAwait(false)
-        : throw new ConnectionFailedException(
-            "transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)");
 }

@@ -84,7 +84,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
 
     private async Task<TxnBeginRequest> PlaceAsync(TxnBeginRequest begin)
     {
-        var client = await host.TransactionsAsync().ConfigureAwait(false);
+        var client = host.GetTransactions();
         var start = await client.FindRegionStartAsync(begin.PlacementKey.Memory).ConfigureAwait(false);
         begin.Session = SessionIds.Near(start.Span, begin.Id);
         return begin;
@@ -99,7 +99,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
 
         async Task<ulong?> FindAsync()
         {
-            var client = await host.TransactionsAsync().ConfigureAwait(false);
+            var client = host.GetTransactions();
             return await client.FindOutcomeAsync(asked.StartTimestamp, asked.PrimaryKey.Memory).ConfigureAwait(false);
         }
     }

@@ -55,7 +55,8 @@ public sealed class AkkaApplicationTests : IDisposable
             await tikv.Client.Raw.PutAsync("key", "value");
             await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
             Assert.Single(AkkaCluster.Get(tikv.System).State.Members);
-            Assert.Equal(HealthStatus.Healthy, (await TestApplication.CheckHealthAsync(host)).Entries["tikv-node"].Status);
+            var checks = (await TestApplication.CheckHealthAsync(host)).Entries;
+            Assert.Equal((HealthStatus.Healthy, HealthStatus.Healthy), (checks["tikv-node"].Status, checks["tikv"].Status));
         }
     }
 

@@ -52,7 +52,7 @@ public class LocalCallTests
         Assert.Contains("tikv.grpc.max-receive-size", (await request).Message, StringComparison.Ordinal);
         Assert.IsNotType<UndeterminedException>(await request);
         Assert.Contains("tikv.grpc.max-response-size", (await response).Message, StringComparison.Ordinal);
-        Assert.Equal(0, Tikv.Get(cluster.Nodes[0].System).ResponseMemory.UsedBytes);
+        Assert.Equal(0, Tikv.Get(cluster.Nodes[0].System).ResponseMemory.Bytes);
     }
 
     private static Task<TikvTestCluster> StartAsync(Action<TikvNodeOptions> configure) =>
