@@ -3,6 +3,7 @@ using Akka.Configuration;
 using Akka.Configuration.Hocon;
 using Akka.Event;
 using Akka.Hosting;
+using Akka.Serialization;
 using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Hosting;
@@ -10,6 +11,8 @@ namespace TiKvActors.Hosting;
 /// <summary>Makes an actor system of Akka.Hosting a node itself (<see cref="TikvAkkaExtensions.WithTikvMembership"/>).</summary>
 internal sealed class ClusterMember(NodePlan plan)
 {
+    private const string Serializers = "akka.actor.serializers";
+
     /// <summary>Settings that Akka.Hosting's methods for remoting and clustering change, and on which the cluster relies.</summary>
     private static readonly string[] _fixedSettings =
     [
@@ -32,6 +35,7 @@ internal sealed class ClusterMember(NodePlan plan)
         builder.AddHocon(plan.Config, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
         foreach (var setup in plan.Setups)
             builder.AddSetup(setup);
+        AddSerializerCheck(builder, plan.Config);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
             builder.AddSetup(RemotingLog.WithoutLostConnections);
         return new ClusterMember(plan);
@@ -40,16 +44,35 @@ internal sealed class ClusterMember(NodePlan plan)
     /// <exception cref="ConfigurationException">The system can't be a member, for example because of its name.</exception>
     public Task<TikvHost> StartAsync(ActorSystem system)
     {
-        foreach (var key in _fixedSettings)
+        CheckUnchanged(_fixedSettings, plan.Config, system);
+        return TikvHost.StartInAsync(system, plan);
+    }
+
+    /// <summary>
+    /// Checks the serializers in the only code that runs before Akka creates them. If one of Akka's own came back, Akka would only report
+    /// a missing constructor.
+    /// </summary>
+    private static void AddSerializerCheck(AkkaConfigurationBuilder builder, Config config)
+    {
+        var own = builder.Setups.OfType<SerializationSetup>().LastOrDefault();
+        builder.Setups.RemoveWhere(setup => setup is SerializationSetup);
+        builder.AddSetup(SerializationSetup.Create(system =>
         {
-            var (needed, actual) = (TextOf(plan.Config.GetValue(key)), TextOf(system.Settings.Config.GetValue(key)));
+            CheckUnchanged(config.GetConfig(Serializers).AsEnumerable().Select(entry => $"{Serializers}.{entry.Key}"), config, system);
+            return own?.CreateSerializers(system) ?? [];
+        }));
+    }
+
+    private static void CheckUnchanged(IEnumerable<string> keys, Config config, ActorSystem system)
+    {
+        foreach (var key in keys)
+        {
+            var (needed, actual) = (TextOf(config.GetValue(key)), TextOf(system.Settings.Config.GetValue(key)));
             if (actual != needed)
                 throw new ConfigurationException(
                     $"a call after WithTikvMembership has changed {key} from \"{needed}\" to \"{actual}\": "
-                        + $"remove that setting, or change it in {nameof(TikvNodeOptions)}");
+                        + $"move that call before WithTikvMembership, and set the node's address and roles in {nameof(TikvNodeOptions)}");
         }
-
-        return TikvHost.StartInAsync(system, plan);
     }
 
     private static string? TextOf(HoconValue value) => value.IsArray() ? string.Join(", ", value.GetStringList()) : value.GetString();

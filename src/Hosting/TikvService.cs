@@ -38,8 +38,7 @@ public sealed class TikvService
         var logging = NodeLogger.ConfigFor(_log);
         _config = (options with { Config = options.Config?.WithFallback(logging) ?? logging }).ToCheckedConfig();
         Client = NodeTransport.CreateClient(
-            options.Client with { LoggerFactory = options.Client.LoggerFactory ?? loggers }, GrpcNodeSettings.From(_config),
-            () => _host?.Clients);
+            options.Client with { LoggerFactory = options.Client.LoggerFactory ?? loggers }, GrpcNodeSettings.From(_config), FindPorts);
     }
 
     /// <summary>
@@ -105,6 +104,12 @@ public sealed class TikvService
         lock (_gate)
             return _stopped ??= Task.Run(() => StopNodeAsync(handsOver));
     }
+
+    /// <returns>Null while the node is starting.</returns>
+    /// <exception cref="ConnectionFailedException">The node has failed to start.</exception>
+    private GrpcNode? FindPorts() => _host?.Clients ?? (Volatile.Read(ref _started)?.Exception?.InnerException is { } cause
+        ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)
+        : null);
 
     private async Task StartNodeAsync()
     {

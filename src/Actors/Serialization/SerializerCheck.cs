@@ -25,23 +25,11 @@ internal static class SerializerCheck
         {
             if (type is not null && !type.IsSubclassOf(typeof(SerializerWithStringManifest)))
             {
-                RefuseWrongOrder(system, name, type);
                 throw new ConfigurationException(
                     $"akka.actor.serializers.{name} = {type.FullName} is not allowed: "
                     + "any program that can reach the actor protocol's port could create objects of any type. "
                     + "Use a SerializerWithStringManifest (docs/start/applications.md, \"Messages of your own\")");
             }
-        }
-    }
-
-    /// <summary>Explains a serializer that the node's configuration replaces, but that Akka's own defaults have brought back.</summary>
-    private static void RefuseWrongOrder(ExtendedActorSystem system, string name, Type type)
-    {
-        if (system.Settings.Config.HasPath($"akka.actor.serialization-settings.\"{name}\".identifier"))
-        {
-            throw new ConfigurationException(
-                $"akka.actor.serializers.{name} = {type.FullName} overrides the node's own setting. The node's configuration "
-                    + "(TikvSettings.Reference or WithTikvMembership) must come before all defaults of Akka and of its modules");
         }
     }
 }

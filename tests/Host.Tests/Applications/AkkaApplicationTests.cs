@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using System.Net;
+using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Hosting;
@@ -12,6 +14,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
+using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -85,6 +88,17 @@ public sealed class AkkaApplicationTests : IDisposable
             await host.StopAsync();
             Assert.True(tikv.System.WhenTerminated.IsCompleted);
         }
+    }
+
+    [Fact]
+    public async Task Actor_that_was_added_before_the_node_learns_why_the_node_does_not_start()
+    {
+        using var squatter = new TcpListener(IPAddress.Loopback, 20160 + _application.PortOffset);
+        squatter.Start();
+        using var host = _application.Build(services => services.AddAkka("shop", akka => akka
+            .WithActors((system, _) => system.GetTikv().Client.Raw.PutAsync("key", "value")).WithTikv(_application.Place)));
+        var failure = await Assert.ThrowsAsync<ConnectionFailedException>(() => host.StartAsync());
+        Assert.IsType<PortInUseException>(failure.InnerException);
     }
 
     /// <summary>Runs a shop of two members. The first one has the ledger, and gets the additions.</summary>

@@ -45,10 +45,9 @@ public class LocalCallTests
             node.Client.CallTimeout = TimeSpan.FromSeconds(5);
         });
         var raw = cluster.Client.Raw;
-        await raw.PutAsync("a", new byte[80_000]);
-        await raw.PutAsync("b", new byte[80_000]);
+        await raw.PutAsync("a", new byte[150_000]);
         var request = Assert.ThrowsAnyAsync<TikvException>(() => raw.PutAsync("c", new byte[300_000]));
-        var response = Assert.ThrowsAnyAsync<TikvException>(() => raw.BatchGetAsync(["a", "b"]));
+        var response = Assert.ThrowsAnyAsync<TikvException>(() => raw.BatchGetAsync(["a"]));
         Assert.Contains("tikv.grpc.max-receive-size", (await request).Message, StringComparison.Ordinal);
         Assert.IsNotType<UndeterminedException>(await request);
         Assert.Contains("tikv.grpc.max-response-size", (await response).Message, StringComparison.Ordinal);

@@ -66,7 +66,7 @@ public sealed class MembershipTests : IDisposable
 
     [Fact]
     public Task Later_defaults_of_Akka_that_replace_the_serializers_are_refused() => RefusedAsync(
-        "must come before", "tikv",
+        "has changed akka.actor.serializers.", "tikv",
         akka => akka.WithTikvMembership(_application.Place).AddHocon(ConfigurationFactory.Default(), HoconAddMode.Prepend));
 
     private async Task RefusedAsync(string named, string systemName, Action<AkkaConfigurationBuilder> configure)

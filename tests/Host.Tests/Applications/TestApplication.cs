@@ -28,6 +28,7 @@ internal sealed class TestApplication : ILoggerProvider
     {
         var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
         builder.Logging.AddProvider(this);
+        builder.Services.AddHealthChecks();
         add(builder.Services);
         return builder.Build();
     }
