@@ -1,5 +1,6 @@
 using Akka.Actor.Setup;
 using Akka.Configuration;
+using Akka.Serialization;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Grpc;
 
@@ -14,6 +15,9 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
     /// <exception cref="ConfigurationException">A setting is out of range, or a port would have no TLS where it needs it.</exception>
     public static NodePlan Of(Config config, IEnumerable<Setup> setups)
     {
+        if (setups.OfType<SerializationSetup>().Count() > 1)
+            throw new ConfigurationException(
+                "Akka keeps only one SerializationSetup: list all types in one TikvHyperion.Allow, and other serializers in HOCON");
         var grpc = GrpcNodeSettings.From(config);
         if (grpc.Common.Tls is { } tls)
             (config, setups) = (_withTls.WithFallback(config), setups.Append(tls.ForActors()));

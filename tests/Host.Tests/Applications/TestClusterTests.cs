@@ -1,6 +1,11 @@
+using Akka.Actor;
+using Akka.Cluster.Sharding;
 using Akka.Configuration;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Host.Tests.Applications;
 
@@ -31,6 +36,31 @@ public class TestClusterTests
         Assert.All(cluster.Nodes, node => Assert.True(node.System.WhenTerminated.IsCompleted));
     }
 
+    /// <summary>The entity lives on one of the nodes, so the messages of the other one cross the network.</summary>
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Entity_gets_Hyperion_messages_from_every_node_and_uses_the_client_of_its_own()
+    {
+        var shards = new PlacementShards(prefixBytes: 8);
+        await using var cluster = await TikvTestCluster.StartAsync(new TikvTestClusterOptions
+        {
+            Nodes = 2,
+            ConfigureNode = node => node
+                .WithActors((system, client) => TikvSharding.Get(system).StartAsync(
+                    "cart", _ => Props.Create(() => new Cart(client)), new PlacementExtractor(shards)))
+                .Setups.Add(TikvHyperion.Allow(typeof(AddItem))),
+        }).WaitAsync(TestApplication.Patience);
+        var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
+        foreach (var node in cluster.Nodes)
+        {
+            var item = new AddItem("pear");
+            var carts = ClusterSharding.Get(node.System).ShardRegion("cart");
+            Assert.Equal(item, await carts.Ask<AddItem>(new ShardingEnvelope(id, item), TestApplication.Patience));
+        }
+
+        Assert.Equal("pear;pear;", await cluster.Client.Raw.GetStringAsync("ada"));
+    }
+
     [Fact]
     public async Task Cluster_that_cannot_start_leaves_nothing_behind()
     {
@@ -41,5 +71,16 @@ public class TestClusterTests
         }));
         Assert.NotEmpty(directory);
         Assert.False(Directory.Exists(directory));
+    }
+
+    private sealed record AddItem(string Name);
+
+    private sealed class Cart : ReceiveActor
+    {
+        public Cart(ITikvClient client) => ReceiveAsync<AddItem>(async item =>
+        {
+            await client.Raw.PutAsync("ada", $"{await client.Raw.GetStringAsync("ada")}{item.Name};");
+            Sender.Tell(item);
+        });
     }
 }
