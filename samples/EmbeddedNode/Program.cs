@@ -7,6 +7,7 @@ using Akka.Cluster.Sharding;
 using Akka.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
@@ -14,6 +15,7 @@ using TiKvActors.Hosting;
 using TiKvActors.Protocol.Keys;
 
 var builder = Host.CreateApplicationBuilder(args);
+builder.Logging.SetMinimumLevel(LogLevel.Warning);
 builder.Configuration["Tikv:DataDirectory"] ??= "data/embedded";
 builder.Services.AddAkka("greetings", akka => akka.WithTikv(builder.Configuration.GetSection("Tikv"), node =>
 {
@@ -45,7 +47,7 @@ internal sealed class Person : ReceiveActor
         {
             var count = await client.Raw.GetObjectAsync<int>(greeting.To) + 1;
             await client.Raw.PutObjectAsync(greeting.To, count);
-            Sender.Tell($"{greeting.From} greets {greeting.To}, who has been greeted {count} times");
+            Sender.Tell($"{greeting.From} greets {greeting.To}, greeting number {count}");
         });
     }
 

@@ -18,10 +18,14 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
 {
     public const string Category = "TiKvActors.Node";
 
+    /// <summary>The category of the messages that Akka.NET itself writes in the node's actor system.</summary>
+    private const string AkkaCategory = $"{Category}.Akka";
+
     private const string IdPrefix = "TKA";
     private const int IdDigits = 3;
 
-    private readonly ILogger _log = Context.System.Settings.Setup.Get<Target>().Value.Log;
+    private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(Category);
+    private readonly ILogger _akka = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
 
     /// <summary>Returns the settings with which an actor system logs through this class, and only what the logger wants.</summary>
@@ -44,15 +48,16 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
 
     private void Write(LogEvent entry)
     {
-        var level = LevelOf(entry.LogLevel());
-        if (!_log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
+        var (level, text) = (LevelOf(entry.LogLevel()), entry.Message?.ToString() ?? "");
+        var id = IdOf(text);
+        var log = id == 0 ? _akka : _own;
+        if (!log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
             return;
-        var text = entry.Message?.ToString() ?? "";
         List<KeyValuePair<string, object?>> values = [new("LogSource", entry.LogSource)];
         if (entry.TryGetProperties(out var properties))
             values.AddRange(properties!.Select(p => KeyValuePair.Create<string, object?>(p.Key, p.Value)));
         values.Add(new("{OriginalFormat}", entry.GetTemplate()));
-        _log.Log(level, IdOf(text), values, entry.Cause, (_, _) => text);
+        log.Log(level, id, values, entry.Cause, (_, _) => text);
     }
 
     /// <summary>Returns 604 for a message that begins with TKA604, and 0 for a message of Akka.</summary>
@@ -70,9 +75,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         _ => LogLevel.Error,
     };
 
-    /// <summary>Passes the logger to the actor system.</summary>
-    public sealed class Target(ILogger log) : Setup
+    /// <summary>Passes the loggers to the actor system.</summary>
+    public sealed class Target(ILoggerFactory loggers) : Setup
     {
-        public ILogger Log => log;
+        public ILoggerFactory Loggers => loggers;
     }
 }

@@ -18,6 +18,7 @@ public sealed class TikvService
     private readonly TikvNodeOptions _options;
     private readonly Config _config;
     private readonly IHostApplicationLifetime? _lifetime;
+    private readonly ILoggerFactory _loggers;
     private readonly ILogger _log;
     private readonly Func<Task<TikvHost>>? _startHost;
     private readonly CancellationTokenSource _stopping = new();
@@ -33,7 +34,7 @@ public sealed class TikvService
     internal TikvService(
         TikvNodeOptions options, ILoggerFactory loggers, IHostApplicationLifetime? lifetime, Func<Task<TikvHost>>? startHost = null)
     {
-        (_options, _lifetime, _startHost) = (options, lifetime, startHost);
+        (_options, _loggers, _lifetime, _startHost) = (options, loggers, lifetime, startHost);
         _log = loggers.CreateLogger(NodeLogger.Category);
         var logging = NodeLogger.ConfigFor(_log);
         _config = (options with { Config = options.Config?.WithFallback(logging) ?? logging }).ToCheckedConfig();
@@ -115,7 +116,7 @@ public sealed class TikvService
     {
         await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
         _host = await (_startHost?.Invoke() ?? TikvHost.StartAsync(
-            _config, [.. _options.Setups, new NodeLogger.Target(_log)], StartActorsAsync)).ConfigureAwait(false);
+            _config, [.. _options.Setups, new NodeLogger.Target(_loggers)], StartActorsAsync)).ConfigureAwait(false);
         _watching = StopApplicationWithAsync(_host);
         await StartActorsAsync().ConfigureAwait(false);
     }

@@ -31,7 +31,8 @@ public sealed class EmbeddedNodeTests : IDisposable
         }
 
         Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node", LogLevel.Information, 603, _));
-        Assert.DoesNotContain(_application.Log, entry => entry.Category == "TiKvActors.Node" && entry.Level >= LogLevel.Error);
+        Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node.Akka", LogLevel.Information, 0, _));
+        Assert.DoesNotContain(_application.Log, entry => entry is ("TiKvActors.Node" or "TiKvActors.Node.Akka", >= LogLevel.Error, _, _));
         using var again = _application.Build(services => services.AddTiKvActors(_application.Place));
         await again.StartAsync();
         Assert.Equal("started, stopped", await again.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("diary"));
