@@ -83,7 +83,8 @@ public static class TikvAkkaExtensions
         .AddSetup(recipe)
         .WithActors((system, _) => system.GetTikv().StartAsync())
         .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) => NodeHealthCheck.CheckAsync(system.GetTikv(), token))
-        .WithHealthCheck("tikv", (system, _, token) => CheckClientAsync(system.GetTikv().Client, token), timeout: ClientHealthCheck.Timeout);
+        .WithHealthCheck(
+            "tikv", (system, _, token) => CheckClientAsync(system.GetTikv().Client, token), timeout: ClientHealthCheck.Timeout);
 
     private static Task<HealthCheckResult> CheckClientAsync(TikvClient client, CancellationToken cancellationToken)
     {

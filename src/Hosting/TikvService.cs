@@ -1,4 +1,6 @@
+using Akka;
 using Akka.Actor;
+using Akka.Cluster.Sharding;
 using Akka.Configuration;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -98,7 +100,7 @@ public sealed class TikvService
             return _started ??= Task.Run(StartNodeAsync);
     }
 
-    /// <summary>Closes the client. Then the node transfers its leaderships, leaves the cluster, and stops. Never fails.</summary>
+    /// <summary>Transfers the node's leaderships, stops its entities, closes the client, and leaves the cluster. Never fails.</summary>
     /// <inheritdoc cref="TikvHost.StopAsync" path="/param"/>
     internal Task StopAsync(bool handsOver = true)
     {
@@ -130,13 +132,33 @@ public sealed class TikvService
     private async Task StopNodeAsync(bool handsOver)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        // Closing removes the locks of committed transactions, which needs the node.
-        await Client.DisposeAsync().ConfigureAwait(false);
         // Whoever started the node gets the exception of the start, and the log has that of the end.
         await Task.WhenAny(_started ?? Task.CompletedTask).ConfigureAwait(false);
         if (_host is { } host)
+        {
+            if (!handsOver)
+                StopEntities(host.System);
+            // By this phase the entities have stopped. The ports are still open, so the client can remove the locks of its last commits.
+            CoordinatedShutdown.Get(host.System).AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);
             await Task.WhenAny(host.StopAsync(handsOver)).ConfigureAwait(false);
+        }
+
+        await CloseClientAsync().ConfigureAwait(false);
         await _watching.ConfigureAwait(false);
+    }
+
+    /// <summary>Stops all entities at once. When the whole cluster stops, no other node can take them over.</summary>
+    private static void StopEntities(ActorSystem system)
+    {
+        var sharding = ClusterSharding.Get(system);
+        foreach (var type in sharding.ShardTypeNames)
+            sharding.ShardRegion(type).Tell(PoisonPill.Instance, ActorRefs.NoSender);
+    }
+
+    private async Task<Done> CloseClientAsync()
+    {
+        await Client.DisposeAsync().ConfigureAwait(false);
+        return Done.Instance;
     }
 
     private async Task StopApplicationWithAsync(TikvHost host)

@@ -1,3 +1,4 @@
+using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 
 namespace TiKvActors.Host.Tests;

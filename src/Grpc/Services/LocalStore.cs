@@ -52,7 +52,9 @@ internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, string
     private WatchedGateway CurrentGateway()
     {
         var actor = actors.Kv;
-        return _gateway is { } known && known.Actor.Equals(actor) ? known : _gateway = new WatchedGateway(actor, actors.Node.ResponseMemory);
+        return _gateway is { } known && known.Actor.Equals(actor)
+            ? known
+            : _gateway = new WatchedGateway(actor, actors.Node.ResponseMemory);
     }
 
     private sealed class WatchedGateway

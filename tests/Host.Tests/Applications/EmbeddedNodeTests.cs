@@ -1,21 +1,29 @@
 using Akka.Actor;
+using Akka.Cluster.Sharding;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
+using TiKvActors.Protocol.Keys;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Host.Tests.Applications;
 
 /// <summary>Tests the life of a node that <c>AddTiKvActors</c> has added.</summary>
 [Trait("Tier", "Full")]
+[Collection(nameof(Environment.ExitCode))]
 public sealed class EmbeddedNodeTests : IDisposable
 {
     private readonly TestApplication _application = new();
 
-    public void Dispose() => _application.Dispose();
+    public void Dispose()
+    {
+        _application.Dispose();
+        Environment.ExitCode = 0;
+    }
 
     [Fact]
     public async Task Service_that_was_added_before_the_node_uses_the_client_from_its_start_to_its_stop()
@@ -36,6 +44,23 @@ public sealed class EmbeddedNodeTests : IDisposable
         using var again = _application.Build(services => services.AddTiKvActors(_application.Place));
         await again.StartAsync();
         Assert.Equal("started, stopped", await again.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("diary"));
+    }
+
+    [Fact]
+    public async Task Entity_saves_its_state_with_the_client_while_the_node_stops()
+    {
+        var shards = new PlacementShards(prefixBytes: 8);
+        var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
+        foreach (var expected in new[] { "nothing", "saved" })
+        {
+            using var host = _application.Build(services => services.AddTiKvActors(_application.Place).AddTiKvActors(
+                node => node.WithActors((system, client) => TikvSharding.Get(system).StartAsync(
+                    "saver", _ => Props.Create(() => new Saver(client)), new PlacementExtractor(shards), stopMessage: Saver.Stop))));
+            await host.StartAsync();
+            var savers = ClusterSharding.Get(host.Services.GetRequiredService<TikvService>().System).ShardRegion("saver");
+            Assert.Equal(expected, await savers.Ask<string>(new ShardingEnvelope(id, "read"), TestApplication.Patience));
+            await host.StopAsync();
+        }
     }
 
     [Fact]
@@ -103,8 +128,27 @@ public sealed class EmbeddedNodeTests : IDisposable
         var cluster = AkkaCluster.Get(tikv.System);
         cluster.Down(cluster.SelfAddress);
         await host.WaitForShutdownAsync().WaitAsync(TestApplication.Patience);
-        Assert.EndsWith("no carts today", Assert.Single(_application.Log, e => e.Level == LogLevel.Critical).Text, StringComparison.Ordinal);
+        var entry = Assert.Single(_application.Log, e => e.Level == LogLevel.Critical);
+        Assert.EndsWith("no carts today", entry.Text, StringComparison.Ordinal);
         Assert.True(tikv.System.WhenTerminated.IsCompleted);
+    }
+
+    private sealed class Saver : ReceiveActor
+    {
+        public const string Stop = "stop";
+
+        public Saver(ITikvClient tikv) => ReceiveAsync<string>(async message =>
+        {
+            if (message == Stop)
+            {
+                await tikv.Transactions.RunAsync(transaction => transaction.PutAsync("state", "saved"));
+                Context.Stop(Self);
+                return;
+            }
+
+            using var snapshot = await tikv.Transactions.SnapshotAsync();
+            Sender.Tell(await snapshot.GetStringAsync("state") ?? "nothing");
+        });
     }
 
     private sealed class Diary(ITikvClient tikv) : IHostedService

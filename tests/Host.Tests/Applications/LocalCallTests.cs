@@ -12,8 +12,12 @@ public class LocalCallTests
     [Fact]
     public async Task Write_whose_answer_is_lost_is_undetermined()
     {
-        // No attempt times out in this test.
-        await using var cluster = await StartAsync(node => node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1));
+        await using var cluster = await StartAsync(node =>
+        {
+            // No attempt times out, and no split refuses one. So after the first call, each write reaches its region at once.
+            node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1);
+            node.Settings = "tikv.pd.split-keyspaces = off";
+        });
         var (raw, system) = (cluster.Client.Raw, cluster.Nodes[0].System);
         var node = Tikv.Get(system);
         await raw.PutAsync("key", "0");

@@ -16,11 +16,16 @@ namespace TiKvActors.Host.Tests.Applications;
 
 /// <summary>Tests an application whose own actor system is a member of the store's cluster.</summary>
 [Trait("Tier", "Full")]
+[Collection(nameof(Environment.ExitCode))]
 public sealed class MembershipTests : IDisposable
 {
     private readonly TestApplication _application = new();
 
-    public void Dispose() => _application.Dispose();
+    public void Dispose()
+    {
+        _application.Dispose();
+        Environment.ExitCode = 0;
+    }
 
     [Fact]
     public async Task Member_that_was_downed_says_so_and_stops_its_host()

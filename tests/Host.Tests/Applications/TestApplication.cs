@@ -35,11 +35,7 @@ internal sealed class TestApplication : ILoggerProvider
 
     public ILogger CreateLogger(string categoryName) => new Recorder(this, categoryName);
 
-    public void Dispose()
-    {
-        _directory.Dispose();
-        Environment.ExitCode = 0;
-    }
+    public void Dispose() => _directory.Dispose();
 
     private sealed class Recorder(TestApplication application, string category) : ILogger
     {
