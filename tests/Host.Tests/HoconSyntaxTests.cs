@@ -1,4 +1,5 @@
 using TiKvActors.Host.Terminal;
+using TiKvActors.Hosting;
 
 namespace TiKvActors.Host.Tests;
 
