@@ -67,6 +67,15 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
+    public async Task Embedded_sample_runs_a_node_and_its_entities()
+    {
+        var offset = PlaygroundProcess.FreePortOffset();
+        await using var sample = await feed.StartAsync(
+            feed.CopySample("EmbeddedNode"), $"--Tikv:Port={2551 + offset} --Tikv:ClientPortOffset={offset}");
+        Assert.Contains("ada greets grace, greeting number 1", await sample.SucceedsAsync());
+    }
+
+    [Fact]
     public async Task Installed_tool_is_called_tkv_in_its_help() =>
         Assert.Contains("Example: tkv playground", await feed.RunAsync("tools/tkv --help"));
 
