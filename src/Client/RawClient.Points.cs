@@ -29,8 +29,8 @@ internal sealed partial class RawClient
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
             var copy = ByteString.CopyFrom(value.Span);
-            await Router.SendAsync<RawPutResponse>(call, requestKey, () => new RawPutRequest { Key = requestKey, Value = copy, Ttl = seconds })
-                .ConfigureAwait(false);
+            await Router.SendAsync<RawPutResponse>(
+                call, requestKey, () => new RawPutRequest { Key = requestKey, Value = copy, Ttl = seconds }).ConfigureAwait(false);
         });
 
     public Task DeleteAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
@@ -40,7 +40,8 @@ internal sealed partial class RawClient
             var call = await StartAsync(new Operation("delete of key", key.Memory), CallKind.IdempotentWrite, cancellationToken)
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
-            await Router.SendAsync<RawDeleteResponse>(call, requestKey, () => new RawDeleteRequest { Key = requestKey }).ConfigureAwait(false);
+            await Router.SendAsync<RawDeleteResponse>(call, requestKey, () => new RawDeleteRequest { Key = requestKey })
+                .ConfigureAwait(false);
         });
 
     public Task<RawCasResult> CompareAndSwapAsync(
@@ -77,8 +78,8 @@ internal sealed partial class RawClient
             var call = await StartAsync(new Operation("reading the TTL of key", key.Memory), CallKind.Read, cancellationToken)
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
-            var response = await Router.SendAsync<RawGetKeyTTLResponse>(call, requestKey, () => new RawGetKeyTTLRequest { Key = requestKey })
-                .ConfigureAwait(false);
+            var response = await Router.SendAsync<RawGetKeyTTLResponse>(
+                call, requestKey, () => new RawGetKeyTTLRequest { Key = requestKey }).ConfigureAwait(false);
             if (response.NotFound)
                 return null;
             return new RawTtl(response.Ttl == 0 ? null : TimeSpan.FromSeconds(response.Ttl));

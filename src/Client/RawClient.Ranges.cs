@@ -35,7 +35,8 @@ internal sealed partial class RawClient
                     Ranges = { new KeyRange { StartKey = from, EndKey = to } }
                 },
                 part => total = new RawChecksum(
-                    total.Crc64Xor ^ part.Checksum, total.TotalKeys + part.TotalKvs, total.TotalBytes + part.TotalBytes)).ConfigureAwait(false);
+                    total.Crc64Xor ^ part.Checksum, total.TotalKeys + part.TotalKvs, total.TotalBytes + part.TotalBytes))
+                .ConfigureAwait(false);
             return total;
         });
 

@@ -113,7 +113,8 @@ internal sealed class Snapshot : ISnapshot
             var size = _cluster.NewPageSize();
             while (left > 0 && !cursor.IsDone)
             {
-                var call = _cluster.Start(new Operation("scan from", (options.Reverse ? end : start).Memory), CallKind.Read, cancellationToken);
+                var call = _cluster.Start(
+                    new Operation("scan from", (options.Reverse ? end : start).Memory), CallKind.Read, cancellationToken);
                 var page = _cluster.Telemetry.ObserveAsync(
                     "txn.scan", () => NextPageAsync(call, cursor, size, Math.Min(left, expected), options));
                 foreach (var pair in await page.ConfigureAwait(false))

@@ -155,7 +155,8 @@ public sealed record TikvClientOptions
         "" => throw new InvalidRequestException("Keyspace is empty: give a name or an id, or leave it out"),
         _ when !Keyspace.All(char.IsAsciiDigit) => null,
         _ when uint.TryParse(Keyspace, CultureInfo.InvariantCulture, out var id) && id <= Protocol.Keys.KeyspaceId.MaxValue => new(id),
-        _ => throw new InvalidRequestException($"Keyspace = {Keyspace} is not allowed, the highest id is {Protocol.Keys.KeyspaceId.MaxValue}"),
+        _ => throw new InvalidRequestException(
+            $"Keyspace = {Keyspace} is not allowed, the highest id is {Protocol.Keys.KeyspaceId.MaxValue}"),
     };
 
     /// <summary>

@@ -22,7 +22,8 @@ internal sealed partial class Transaction
     public async Task<byte[]?> LockAsync(TikvBytes key, TimeSpan? wait = null, CancellationToken cancellationToken = default) =>
         (await LockAsync([key], wait, cancellationToken).ConfigureAwait(false))[0];
 
-    private async Task LockMissingAsync(IEnumerable<ByteString> requestKeys, TimeSpan? wait, bool latest, CancellationToken cancellationToken)
+    private async Task LockMissingAsync(
+        IEnumerable<ByteString> requestKeys, TimeSpan? wait, bool latest, CancellationToken cancellationToken)
     {
         var missing = requestKeys.Distinct().Where(key => _writes.Find(key) is not { IsLocked: true }).ToList();
         _writes.CheckCapacity(missing);

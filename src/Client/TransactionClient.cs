@@ -28,7 +28,8 @@ internal sealed class TransactionClient : ITransactionClient
         return new Transaction(_cluster, options.StartTimestamp ?? now, options.Pessimistic);
     }
 
-    public Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default) => SnapshotAsync(new SnapshotOptions(), cancellationToken);
+    public Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default) =>
+        SnapshotAsync(new SnapshotOptions(), cancellationToken);
 
     public Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync("txn.snapshot", async () =>
@@ -43,7 +44,8 @@ internal sealed class TransactionClient : ITransactionClient
             ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
             var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
             var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
-            return SnapshotAt(now - (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0), new SnapshotOptions { StaleRead = true });
+            return SnapshotAt(
+                now - (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0), new SnapshotOptions { StaleRead = true });
         });
 
     public ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null)
@@ -58,14 +60,16 @@ internal sealed class TransactionClient : ITransactionClient
         ulong startTimestamp, TikvBytes primaryKey, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
         {
-            var call = await _cluster.StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken).ConfigureAwait(false);
+            var call = await _cluster.StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken)
+                .ConfigureAwait(false);
             var status = await _cluster.Locks.DecideAsync(call, _cluster.RequestKey(primaryKey), startTimestamp).ConfigureAwait(false);
             return status.State == TxnState.Committed ? status.CommitTs : null;
         });
 
     public async Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        var call = await _cluster.StartReadAsync(new Operation("finding the region of key", key.Memory), cancellationToken).ConfigureAwait(false);
+        var call = await _cluster.StartReadAsync(new Operation("finding the region of key", key.Memory), cancellationToken)
+            .ConfigureAwait(false);
         var region = await _cluster.Router.LocateAsync(call, _cluster.RequestKey(key)).ConfigureAwait(false);
         return _cluster.Keys.Contains(region.Start) ? _cluster.Keys.ToUserKey(region.Start) : default;
     }
@@ -116,7 +120,8 @@ internal sealed class TransactionClient : ITransactionClient
                 {
                     turn?.Dispose();
                     turn = null;
-                    turn = await _cluster.Conflicts.EnterAsync(key, call.Remaining, cancellationToken).ConfigureAwait(false) ?? throw conflict;
+                    turn = await _cluster.Conflicts.EnterAsync(key, call.Remaining, cancellationToken).ConfigureAwait(false)
+                        ?? throw conflict;
                 }
             }
         }
@@ -126,7 +131,8 @@ internal sealed class TransactionClient : ITransactionClient
         }
     }
 
-    public Task RunAsync(Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
+    public Task RunAsync(
+        Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
         RunAsync(
             async transaction =>
             {

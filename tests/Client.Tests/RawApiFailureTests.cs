@@ -336,7 +336,8 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
         var e =
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.PutAsync(K, K, cancellationToken: new CancellationToken(true)));
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(
+                () => client.PutAsync(K, K, cancellationToken: new CancellationToken(true)));
         Assert.Null(e.InnerException);
         Assert.Empty(_cluster.KvRequests);
     }

@@ -162,7 +162,8 @@ internal static class TxnCommand
             await run(session);
         });
 
-    private static async Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<ITransactionClient, Output, Task> run)
+    private static async Task<int> WithClient(
+        ParseResult parsed, CancellationToken cancellation, Func<ITransactionClient, Output, Task> run)
     {
         await using var tikv = await _common.ConnectAsync(parsed, cancellation);
         var client = tikv.Transactions;
