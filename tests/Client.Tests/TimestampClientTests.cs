@@ -1,4 +1,3 @@
-using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Pdpb;
 
