@@ -5,6 +5,7 @@ A case begins with @test('name' at the begin of a line, so that PythonTests.cs f
 import base64
 import itertools
 import json
+import os
 import random
 import sys
 import threading
@@ -50,7 +51,8 @@ class Echo:
         return self
 
     def __exit__(self, *_):
-        self.channel.close()
+        # After a call was cancelled while it was sending, grpcio's close can wait for ever for an operation of its own.
+        threading.Thread(target=self.channel.close, daemon=True).start()
 
 
 def code_of(call):
@@ -174,3 +176,5 @@ for name, body in cases:
     except BaseException:  # Whatever it is, it is this case's outcome.
         failure = traceback.format_exc()
     print(json.dumps({'name': name, 'failure': failure}), flush=True)
+# A channel that is still closing must not hold up the end.
+os._exit(0)
