@@ -19,5 +19,9 @@ internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
         {
             return new HealthCheckResult(context.Registration.FailureStatus, e.Message);
         }
+        catch (OperationCanceledException)
+        {
+            return new HealthCheckResult(context.Registration.FailureStatus, "PD has not issued a timestamp in time");
+        }
     }
 }

@@ -6,8 +6,10 @@ namespace TiKvActors.Client;
 /// <param name="options">The settings of System.Text.Json, for example with a generated type resolver.</param>
 public sealed class JsonTikvSerializer(JsonSerializerOptions options) : ITikvSerializer
 {
-    /// <summary>The serializer with <see cref="JsonSerializerOptions.Web"/>, as in ASP.NET Core: names are in camel case.</summary>
-    public static JsonTikvSerializer Default { get; } = new(JsonSerializerOptions.Web);
+    /// <summary>
+    /// The serializer with ASP.NET Core's settings, so names are in camel case. It also writes public fields, such as those of tuples.
+    /// </summary>
+    public static JsonTikvSerializer Default { get; } = new(new JsonSerializerOptions(JsonSerializerDefaults.Web) { IncludeFields = true });
 
     /// <inheritdoc/>
     /// <exception cref="NotSupportedException">JSON cannot represent the type.</exception>

@@ -25,7 +25,7 @@ public sealed record TikvClientOptions
 
     /// <summary>
     /// The keyspace whose keys the client uses: its name, or its id in digits. Null: the keyspace DEFAULT. Only clusters of API mode v2
-    /// have keyspaces. A name must belong to an enabled keyspace; an id is not checked.
+    /// have keyspaces. It must exist and be enabled when the client connects.
     /// </summary>
     public string? Keyspace { get; set; }
 
@@ -175,6 +175,9 @@ public sealed record TikvClientOptions
         ArgumentNullException.ThrowIfNull(connectionString);
         var parts = connectionString.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
             .Select(part => part.Split('=', 2, StringSplitOptions.TrimEntries)).ToLookup(part => part.Length == 2);
+        // As a host name, a lone "tls" would leave the client in plaintext.
+        if (parts[false].FirstOrDefault(part => part[0].ToUpperInvariant() is "TLS" or "SSL") is [var flag])
+            throw new InvalidRequestException($"\"{flag}\" is not an endpoint: write tls=true");
         var settings = parts[true].Select(part => new Setting(part[0].Split('.'), part[1]));
         if (parts[false].Any())
             settings = settings.Append(new Setting([nameof(Endpoints)], string.Join(',', parts[false].Select(part => part[0]))));

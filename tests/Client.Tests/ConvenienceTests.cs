@@ -45,6 +45,8 @@ public sealed class ConvenienceTests
         Assert.Equal(new User("Ada"), await client.Raw.GetObjectAsync<User>("user:1"));
         Assert.Equal([new("user:1", new User("Ada"))], await client.Raw.ScanObjectsAsync<User>("user:").ToListAsync());
         Assert.Null(await client.Raw.GetObjectAsync<long?>("absent"));
+        await client.Raw.PutObjectAsync("tuple", (1, "a"));
+        Assert.Equal((1, "a"), await client.Raw.GetObjectAsync<(int, string)>("tuple"));
     }
 
     [Fact]

@@ -109,6 +109,9 @@ public sealed class LazyConnectionTests
     [Theory]
     [InlineData("shop", APIVersion.V2, "Disabled")]
     [InlineData("absent", APIVersion.V2, "has it been created?")]
+    [InlineData("7", APIVersion.V2, "Disabled")]
+    [InlineData("999", APIVersion.V2, "has it been created?")]
+    [InlineData("2", APIVersion.V2, "ambiguous")]
     [InlineData("7", APIVersion.V1, "has no keyspaces")]
     public async Task Keyspace_that_cannot_be_used_is_an_error(string keyspace, APIVersion mode, string expected)
     {
@@ -119,7 +122,10 @@ public sealed class LazyConnectionTests
 
     private void HasKeyspace(KeyspaceState state) => _cluster.OnPd = (_, request, _) => Task.FromResult<IPdResponse?>(request switch
     {
-        LoadKeyspaceRequest { Name: "shop" } => new LoadKeyspaceResponse { Header = new(), Keyspace = new() { Id = 7, State = state } },
+        LoadKeyspaceRequest { Name: "shop" or "2" } =>
+            new LoadKeyspaceResponse { Header = new(), Keyspace = new() { Id = 7, State = state } },
+        GetAllKeyspacesRequest =>
+            new GetAllKeyspacesResponse { Header = new(), Keyspaces = { new KeyspaceMeta { Id = 7, State = state } } },
         LoadKeyspaceRequest => new LoadKeyspaceResponse { Header = new() { Error = new() { Type = ErrorType.EntryNotFound } } },
         _ => null,
     });

@@ -31,6 +31,7 @@ public sealed class ServicesTests
     [InlineData("host:2379,password=secret", "unknown setting password")]
     [InlineData("host:2379;tls=true", "unknown setting")]
     [InlineData("host:2379;other", "malformed endpoint")]
+    [InlineData("host,tls", "write tls=true")]
     [InlineData("host,tls=yes", "true or false")]
     [InlineData("host,tls=false,tls.keyFile=a", "Tls is false, but keyFile is set")]
     [InlineData("host,callTimeout=5", "a time such as")]

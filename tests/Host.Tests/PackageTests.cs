@@ -34,6 +34,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         File.WriteAllText(feed.File("hello/Program.cs"), program.Replace("127.0.0.1:2379", feed.Endpoint));
         await using var web = await feed.StartAsync("hello", "--urls http://127.0.0.1:0");
         using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
+        Assert.Equal("not found", await http.GetStringAsync("/hello"));
         (await http.PutAsync("/hello/world", null)).EnsureSuccessStatusCode();
         Assert.Equal("world", await http.GetStringAsync("/hello"));
         Assert.Equal("world\n", await feed.RunAsync($"tools/tkv raw get hello --endpoint {feed.Endpoint}"));

@@ -31,6 +31,20 @@ public class ReadmeTests(SharedPlayground cluster)
     }
 
     [Fact]
+    public async Task Keyspace_is_opened_by_its_name_and_by_its_id()
+    {
+        await using var client = new TikvClient(cluster.Endpoint);
+        await client.Raw.PutAsync("keyspace-probe", "v");
+        foreach (var keyspace in new[] { "DEFAULT", "0" })
+        {
+            await using var same = new TikvClient($"{cluster.Endpoint},keyspace={keyspace}");
+            Assert.Equal("v", await same.Raw.GetStringAsync("keyspace-probe"));
+        }
+
+        await Assert.ThrowsAsync<InvalidRequestException>(() => TikvClient.ConnectAsync($"{cluster.Endpoint},keyspace=999999"));
+    }
+
+    [Fact]
     public async Task Examples_of_the_tutorial_run()
     {
         var console = new StringWriter { NewLine = "\n" };

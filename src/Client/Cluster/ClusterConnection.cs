@@ -160,25 +160,46 @@ internal sealed class ClusterConnection : IAsyncDisposable
         if (options.KeyspaceId != KeyspaceId.Default && mode != APIVersion.V2)
             throw new InvalidRequestException(
                 $"the option Keyspace is {options.Keyspace}, but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces");
-        var keyspace = options.KeyspaceId ?? await FindKeyspaceAsync(call, options.Keyspace!).ConfigureAwait(false);
+        var keyspace = options.Keyspace is null || mode != APIVersion.V2
+            ? KeyspaceId.Default
+            : await FindKeyspaceAsync(call, options.Keyspace, options.KeyspaceId).ConfigureAwait(false);
         var (keys, txnKeys) = (new RawKeySpace(mode, keyspace), new TxnKeySpace(mode, keyspace));
         _parts = new ClusterParts(
             keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
             new RegionRouter(txnKeys, Pd, _transport, Environment));
     }
 
-    private async Task<KeyspaceId> FindKeyspaceAsync(Call call, string name)
+    /// <param name="id">The id that the text means if it consists of digits. A keyspace may have such a name, too.</param>
+    private async Task<KeyspaceId> FindKeyspaceAsync(Call call, string text, KeyspaceId? id)
+    {
+        var (found, refusal) = await LoadKeyspaceAsync(call, text).ConfigureAwait(false);
+        if (id is { Value: var number } && found?.Id != number)
+        {
+            if (found is not null)
+                throw new InvalidRequestException($"keyspace {text} is ambiguous: it is an id, and the name of keyspace {found.Id}");
+            var next = await Pd.AskAsync<GetAllKeyspacesResponse>(call, () => new GetAllKeyspacesRequest { StartId = number, Limit = 1 })
+                .ConfigureAwait(false);
+            found = next.Keyspaces.FirstOrDefault(keyspace => keyspace.Id == number);
+        }
+
+        return found switch
+        {
+            null => throw new InvalidRequestException($"keyspace {text} cannot be opened; has it been created? ({refusal})"),
+            { State: KeyspaceState.Enabled } => new KeyspaceId(found.Id),
+            _ => throw new InvalidRequestException($"keyspace {text} cannot be opened: its state is {found.State}"),
+        };
+    }
+
+    private async Task<(KeyspaceMeta? Found, string? Refusal)> LoadKeyspaceAsync(Call call, string name)
     {
         try
         {
             var found = await Pd.AskAsync<LoadKeyspaceResponse>(call, () => new LoadKeyspaceRequest { Name = name }).ConfigureAwait(false);
-            return found.Keyspace.State == KeyspaceState.Enabled
-                ? new KeyspaceId(found.Keyspace.Id)
-                : throw new InvalidRequestException($"keyspace {name} cannot be opened: its state is {found.Keyspace.State}");
+            return (found.Keyspace, null);
         }
         catch (ServerErrorException e)
         {
-            throw new InvalidRequestException($"keyspace {name} cannot be opened; has it been created? ({e.Message})");
+            return (null, e.Message);
         }
     }
 

@@ -57,6 +57,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 problems.Add(answer switch
                 {
                     { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
+                    { WasCutOff: true } when environment.Options.Tls is not null =>
+                        $"{answer.Problem}; is this a PD port with TLS, and do both sides trust each other's certificates?",
                     // Typical for the port of the actor protocol, which nodes use among themselves.
                     { WasCutOff: true } =>
                         $"{endpoint} does not speak gRPC, or has just stopped; if it is the port of the actor protocol, "
