@@ -131,7 +131,7 @@ public sealed class RawRequests
     /// <summary>Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.</summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the limit is not positive.</exception>
     public RawScanRequest ScanPrefix(RequestBytes prefix, int limit = DefaultLimit, bool reverse = false, bool keysOnly = false) =>
-        Scan(prefix, prefix.EndOfPrefix(), limit, reverse, keysOnly);
+        Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), limit, reverse, keysOnly);
 
     /// <summary>Builds the request for the rest of a scan whose response has reached <see cref="MaxResponseBytes"/>.</summary>
     /// <returns>Null if the scan has failed, or has reached its limit or the end of its range.</returns>

@@ -38,13 +38,4 @@ public readonly struct RequestBytes
     /// <summary>Uses the bytes of a response, without a copy.</summary>
     /// <exception cref="ArgumentNullException">The bytes are null.</exception>
     public static implicit operator RequestBytes(ByteString bytes) => new(bytes ?? throw new ArgumentNullException(nameof(bytes)));
-
-    /// <summary>Returns the first key after all keys with this prefix; empty if there is none.</summary>
-    internal RequestBytes EndOfPrefix()
-    {
-        var end = Span.TrimEnd(byte.MaxValue).ToArray();
-        if (end.Length > 0)
-            end[^1]++;
-        return end;
-    }
 }

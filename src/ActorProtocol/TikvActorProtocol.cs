@@ -81,7 +81,7 @@ public sealed class TikvActorProtocol : IExtension
         if (system.Provider is LocalActorRefProvider)
             throw new ConfigurationException("the actor system can't reach nodes: set akka.actor.provider to remote or cluster");
 
-        // Of two serializers with one identifier, Akka gives all incoming messages to one.
+        // If two serializers have the same identifier, Akka silently passes the incoming messages of both to one of them.
         var bound = system.Settings.Config.GetConfig("akka.actor.serialization-bindings").AsEnumerable()
             .Select(binding => Type.GetType(binding.Key)).OfType<Type>().Select(type => system.Serialization.FindSerializerForType(type));
         var added = system.Settings.Setup.Get<SerializationSetup>() is { HasValue: true } setup

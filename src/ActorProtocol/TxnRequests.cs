@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.ActorProtocol;
 
@@ -103,7 +104,7 @@ public sealed class TxnRequests
     /// <exception cref="ArgumentException">The prefix is too long, or the size is not positive.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnScanRequest ScanPrefix(RequestBytes prefix, int pageSize = DefaultLimit, bool reverse = false, bool keysOnly = false) =>
-        Scan(prefix, prefix.EndOfPrefix(), pageSize, reverse, keysOnly);
+        Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), pageSize, reverse, keysOnly);
 
     /// <summary>Builds the request for the next page of a scan.</summary>
     /// <returns>Null if the scan has failed, or has reached the end of its range.</returns>

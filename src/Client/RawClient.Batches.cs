@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -31,7 +32,7 @@ internal sealed partial class RawClient
                 return [];
             }, hasLargeAnswers: true).ConfigureAwait(false);
             return values;
-        }, keys.Count);
+        }, Count(keys));
 
     public Task BatchPutAsync(IReadOnlyList<RawKeyValue> pairs, TimeSpan? ttl = null, CancellationToken cancellationToken = default) =>
         Telemetry.ObserveAsync("raw.batch_put", async () =>
@@ -66,7 +67,7 @@ internal sealed partial class RawClient
                 }).ConfigureAwait(false);
                 return response is null ? share : [];
             }).ConfigureAwait(false);
-        }, pairs.Count);
+        }, Count(pairs));
 
     public Task BatchDeleteAsync(IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default) =>
         Telemetry.ObserveAsync("raw.batch_delete", async () =>
@@ -79,7 +80,10 @@ internal sealed partial class RawClient
                     part, region, () => new RawBatchDeleteRequest { Keys = { share.Select(i => i.RequestKey) } }).ConfigureAwait(false);
                 return response is null ? share : [];
             }).ConfigureAwait(false);
-        }, keys.Count);
+        }, Count(keys));
+
+    private static int Count<T>(IReadOnlyList<T> items, [CallerArgumentExpression(nameof(items))] string name = "") =>
+        items?.Count ?? throw new ArgumentNullException(name);
 
     private List<ShareItem> ItemsOf(IReadOnlyList<TikvBytes> keys)
     {

@@ -75,7 +75,7 @@ internal sealed class Snapshot : ISnapshot
                 return [];
             }, hasLargeAnswers: true).ConfigureAwait(false);
             return values;
-        }, keys.Count);
+        }, keys?.Count ?? throw new ArgumentNullException(nameof(keys)));
 
     public IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start, TikvBytes end, ScanOptions? options = null, CancellationToken cancellationToken = default)

@@ -6,7 +6,8 @@ using Microsoft.Extensions.Configuration;
 namespace TiKvActors.Client;
 
 /// <summary>A value from a connection string or a configuration, and the names of the properties that lead to it.</summary>
-internal sealed record Setting(string[] Path, string Value);
+/// <param name="Value">Null for JSON's <c>null</c> or <c>{}</c>.</param>
+internal sealed record Setting(string[] Path, string? Value);
 
 /// <summary>
 /// Sets the properties of options from text. .NET's binder would skip a value that it cannot convert, append to a list's default, and read
@@ -17,7 +18,8 @@ internal static partial class StrictSettings
     /// <exception cref="InvalidRequestException">A setting is unknown or given twice, or its value is malformed.</exception>
     public static void Bind(object target, IConfiguration section) => Bind(
         target,
-        section.AsEnumerable(makePathsRelative: true).Where(s => s.Value is not null).Select(s => new Setting(s.Key.Split(':'), s.Value!)),
+        section.AsEnumerable(makePathsRelative: true).Where(s => s.Value is not null || !section.GetSection(s.Key).GetChildren().Any())
+            .Select(s => new Setting(s.Key.Split(':'), s.Value)),
         section is IConfigurationSection named ? $"{named.Path}:" : "");
 
     /// <param name="prefix">What errors put before the name of a setting.</param>
@@ -41,11 +43,17 @@ internal static partial class StrictSettings
         if (own.Count > 1)
             throw new InvalidRequestException($"{name} is given twice");
         var text = own.FirstOrDefault()?.Value;
+        // An empty "Tls" may mean on or off, and a wrong guess would send plaintext.
+        if (text is null && nested.Count == 0)
+            return IsOptions(type) ? throw new InvalidRequestException($"{name} is empty: write true, false or its settings") : current;
         if (IsList(type))
             return text?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? ItemsOf(nested, name);
         if (!IsOptions(type))
             return nested.Count == 0 ? Parse(type, text!, name) : throw new InvalidRequestException($"{name} must be a single value");
-        if (text is not null && !(bool)Parse(typeof(bool), text, name))
+        var isOn = true;
+        if (text is not null && !bool.TryParse(text, out isOn))
+            throw new InvalidRequestException($"{name} must be true or false, or a section with its settings");
+        if (!isOn)
             return nested.Count == 0 ? null : throw new InvalidRequestException($"{name} is false, but {nested[0].Path[0]} is set for it");
         var options = current ?? Activator.CreateInstance(type)!;
         Bind(options, nested, $"{name}:");
@@ -55,7 +63,7 @@ internal static partial class StrictSettings
     private static string[] ItemsOf(List<Setting> items, string name) =>
     [
         .. items.OrderBy(item => item.Path is [var text] && int.TryParse(text, CultureInfo.InvariantCulture, out var index)
-            ? index : throw new InvalidRequestException($"{name} must be a list of strings")).Select(item => item.Value),
+            ? index : throw new InvalidRequestException($"{name} must be a list of strings")).Select(item => item.Value ?? ""),
     ];
 
     private static object Parse(Type type, string text, string name)

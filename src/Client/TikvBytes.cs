@@ -28,7 +28,7 @@ public readonly struct TikvBytes : IEquatable<TikvBytes>
 
     /// <summary>Encodes a string as UTF-8.</summary>
     /// <exception cref="ArgumentException">The string is null, or has an unpaired surrogate.</exception>
-    public static implicit operator TikvBytes(string text) => new(_strict.GetBytes(text));
+    public static implicit operator TikvBytes(string text) => new(_strict.GetBytes(text ?? throw new ArgumentNullException(nameof(text))));
 
     /// <summary>Wraps an array without copying it.</summary>
     /// <exception cref="ArgumentNullException">The array is null.</exception>

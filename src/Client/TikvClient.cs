@@ -73,8 +73,8 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
         OpenAsync(() => new TikvClient(connectionString, options), cancellationToken);
 
     /// <summary>
-    /// Closes the client. Waits until the locks of committed transactions are removed, then ends all calls that are still running. Their
-    /// writes may or may not have happened. May be called again.
+    /// Closes the client. Releases the locks of open transactions, and waits until those of committed transactions are removed. Then ends
+    /// all calls that are still running. Their writes may or may not have happened. May be called again.
     /// </summary>
     public ValueTask DisposeAsync()
     {

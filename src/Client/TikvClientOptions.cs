@@ -11,6 +11,9 @@ namespace TiKvActors.Client;
 /// </summary>
 public sealed record TikvClientOptions
 {
+    /// <summary>The limit of all times. .NET's timers can't wait much longer.</summary>
+    private const int MaxDays = 24;
+
     /// <summary>The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.</summary>
     public string Endpoints { get; set; } = "";
 
@@ -175,7 +178,9 @@ public sealed record TikvClientOptions
         ArgumentNullException.ThrowIfNull(connectionString);
         var parts = connectionString.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
             .Select(part => part.Split('=', 2, StringSplitOptions.TrimEntries)).ToLookup(part => part.Length == 2);
-        // As a host name, a lone "tls" would leave the client in plaintext.
+        if (parts.SelectMany(group => group).Any(part => part[0].Contains(';') || (part is [_, var value] && HasSemicolonOption(value))))
+            throw new InvalidRequestException("the parts of a connection string are separated by commas, not by semicolons");
+        // A lone "tls" would be taken for a host name, and the client would not use TLS.
         if (parts[false].FirstOrDefault(part => part[0].ToUpperInvariant() is "TLS" or "SSL") is [var flag])
             throw new InvalidRequestException($"\"{flag}\" is not an endpoint: write tls=true");
         var settings = parts[true].Select(part => new Setting(part[0].Split('.'), part[1]));
@@ -183,6 +188,8 @@ public sealed record TikvClientOptions
             settings = settings.Append(new Setting([nameof(Endpoints)], string.Join(',', parts[false].Select(part => part[0]))));
         StrictSettings.Bind(this, settings, prefix: "");
         return this;
+
+        static bool HasSemicolonOption(string value) => value.Contains(';') && value.Contains('=');
     }
 
     internal TikvClientOptions Copy() => this with { Tls = Tls is null ? null : Tls with { } };
@@ -197,8 +204,8 @@ public sealed record TikvClientOptions
             Named(RegisterAfter), Named(MaxSnapshotIdleTime),
         })
         {
-            if (time <= TimeSpan.Zero)
-                throw new InvalidRequestException($"{name} = {time} is not allowed, it must be positive");
+            if (time <= TimeSpan.Zero || time > TimeSpan.FromDays(MaxDays))
+                throw new InvalidRequestException($"{name} = {time} is not allowed, it must be positive and at most {MaxDays} days");
         }
 
         foreach (var (name, number) in new[]

@@ -1,4 +1,5 @@
 using System.Text;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;
 
@@ -23,12 +24,12 @@ public static class TikvExtensions
     /// <inheritdoc cref="IKeyReader.BatchGetAsync"/>
     public static Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         this IKeyReader reader, IEnumerable<string> keys, CancellationToken cancellationToken = default) =>
-        reader.BatchGetAsync([.. keys], cancellationToken);
+        reader.BatchGetAsync([.. keys ?? throw new ArgumentNullException(nameof(keys))], cancellationToken);
 
     /// <summary>Returns the pairs whose keys begin with a prefix, in key order. An empty prefix selects all keys.</summary>
     public static IAsyncEnumerable<Pair> ScanPrefixAsync(
         this IKeyReader reader, TikvBytes prefix, ScanOptions? options = null, CancellationToken cancellationToken = default) =>
-        reader.ScanAsync(prefix, EndOf(prefix), options, cancellationToken);
+        reader.ScanAsync(prefix, KeyRanges.EndOfPrefix(prefix.Span), options, cancellationToken);
 
     /// <summary>Returns the keys that begin with a prefix, in key order, each with its value as an object.</summary>
     /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
@@ -53,14 +54,14 @@ public static class TikvExtensions
 
     /// <inheritdoc cref="IRawClient.BatchDeleteAsync"/>
     public static Task BatchDeleteAsync(this IRawClient raw, IEnumerable<string> keys, CancellationToken cancellationToken = default) =>
-        raw.BatchDeleteAsync([.. keys], cancellationToken);
+        raw.BatchDeleteAsync([.. keys ?? throw new ArgumentNullException(nameof(keys))], cancellationToken);
 
     /// <summary>Deletes all raw keys that begin with a prefix. The call is not atomic.</summary>
     /// <exception cref="InvalidRequestException">The prefix is empty.</exception>
     public static Task DeletePrefixAsync(this IRawClient raw, TikvBytes prefix, CancellationToken cancellationToken = default) =>
         prefix.IsEmpty
             ? throw new InvalidRequestException("an empty prefix would delete all keys: if you want that, use DeleteRangeAsync")
-            : raw.DeleteRangeAsync(prefix, EndOf(prefix), cancellationToken);
+            : raw.DeleteRangeAsync(prefix, KeyRanges.EndOfPrefix(prefix.Span), cancellationToken);
 
     /// <summary>Writes an object as the value of a key, whether the key exists or not (<see cref="IKeyReader.Serializer"/>).</summary>
     public static Task PutObjectAsync<T>(
@@ -72,13 +73,4 @@ public static class TikvExtensions
     public static Task InsertObjectAsync<T>(
         this ITransaction transaction, TikvBytes key, T value, CancellationToken cancellationToken = default) =>
         transaction.InsertAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
-
-    /// <summary>Returns the first key after all keys with the prefix; empty if there is none.</summary>
-    private static byte[] EndOf(TikvBytes prefix)
-    {
-        var end = prefix.Span.TrimEnd(byte.MaxValue).ToArray();
-        if (end.Length > 0)
-            end[^1]++;
-        return end;
-    }
 }

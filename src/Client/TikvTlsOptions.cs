@@ -23,6 +23,8 @@ public sealed record TikvTlsOptions
     {
         if (AuthorityFile is not { } file)
             return null;
+        if (file.Length == 0)
+            throw new InvalidRequestException("AuthorityFile is empty: name a file, or leave it out to trust the machine's authorities");
         var authorities = new X509Certificate2Collection();
         Load(file, () => authorities.ImportFromPemFile(file));
         return authorities.Count > 0 ? authorities : throw new InvalidRequestException($"{file} contains no certificate in PEM format");

@@ -8,6 +8,7 @@ internal sealed partial class Transaction
     public async Task<IReadOnlyList<byte[]?>> LockAsync(
         IReadOnlyList<TikvBytes> keys, TimeSpan? wait = null, CancellationToken cancellationToken = default)
     {
+        ArgumentNullException.ThrowIfNull(keys);
         ThrowIfEnded();
         ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
         var requestKeys = keys.Select(_cluster.RequestKey).ToList();

@@ -16,6 +16,7 @@ internal sealed partial class Transaction
     public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default)
     {
+        ArgumentNullException.ThrowIfNull(keys);
         ThrowIfEnded();
         var values = new byte[]?[keys.Count];
         var others = new List<int>();

@@ -81,6 +81,7 @@ internal sealed class TransactionClient : ITransactionClient
     private async Task<T> RunUntilCommittedAsync<T>(
         Func<ITransaction, Task<T>> body, TransactionOptions? options, CancellationToken cancellationToken)
     {
+        ArgumentNullException.ThrowIfNull(body);
         var call = await _cluster.StartReadAsync(new Operation("transaction"), cancellationToken).ConfigureAwait(false);
         ConflictQueues.Turn? turn = null;
         try
@@ -132,8 +133,10 @@ internal sealed class TransactionClient : ITransactionClient
     }
 
     public Task RunAsync(
-        Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
-        RunAsync(
+        Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(body);
+        return RunAsync(
             async transaction =>
             {
                 await body(transaction).ConfigureAwait(false);
@@ -141,4 +144,5 @@ internal sealed class TransactionClient : ITransactionClient
             },
             options,
             cancellationToken);
+    }
 }

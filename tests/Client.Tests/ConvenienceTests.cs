@@ -28,6 +28,22 @@ public sealed class ConvenienceTests
     }
 
     [Fact]
+    public async Task Null_list_or_body_is_refused_by_name()
+    {
+        await using var client = await _cluster.ConnectAsync();
+        using var snapshot = await client.Transactions.SnapshotAsync();
+        using var transaction = await client.Transactions.BeginAsync();
+        IReadOnlyList<TikvBytes> keys = null!;
+        foreach (var reader in new IKeyReader[] { client.Raw, snapshot, transaction })
+            await Assert.ThrowsAsync<ArgumentNullException>("keys", () => reader.BatchGetAsync(keys));
+        await Assert.ThrowsAsync<ArgumentNullException>("keys", () => client.Raw.BatchDeleteAsync(keys));
+        await Assert.ThrowsAsync<ArgumentNullException>("keys", () => transaction.LockAsync(keys));
+        await Assert.ThrowsAsync<ArgumentNullException>("pairs", () => client.Raw.BatchPutAsync(null!));
+        await Assert.ThrowsAsync<ArgumentNullException>("body", () => client.Transactions.RunAsync(null!));
+        await Assert.ThrowsAsync<ArgumentNullException>("body", () => client.Transactions.RunAsync<int>(null!));
+    }
+
+    [Fact]
     public async Task Swap_tells_an_absent_string_from_an_empty_one()
     {
         await using var client = await _cluster.ConnectAsync();

@@ -444,7 +444,8 @@ public class RawApiFailureTests
         {
             Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Type = ErrorType.Unknown, Message = "mismatch cluster id" } },
         });
-        Assert.Contains("mismatch cluster id", (await Assert.ThrowsAsync<ServerErrorException>(() => client.GetAsync(K))).Message);
+        var refusal = await Assert.ThrowsAsync<ServerErrorException>(() => client.GetAsync(K));
+        Assert.Contains("mismatch cluster id. The endpoints now belong to another cluster", refusal.Message);
     }
 
     [Fact]

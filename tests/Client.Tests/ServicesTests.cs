@@ -29,8 +29,11 @@ public sealed class ServicesTests
     [Theory]
     [InlineData("host:2379,ssl=true,password=secret", "unknown setting ssl; the settings are Endpoints, Tls,")]
     [InlineData("host:2379,password=secret", "unknown setting password")]
-    [InlineData("host:2379;tls=true", "unknown setting")]
-    [InlineData("host:2379;other", "malformed endpoint")]
+    [InlineData("host:2379;tls=true", "separated by commas")]
+    [InlineData("host:2379,keyspace=shop;tls=true", "separated by commas")]
+    [InlineData("host,callTimeout=99999h", "at most 24 days")]
+    [InlineData("host,tls.authorityFile=", "AuthorityFile is empty")]
+    [InlineData("host:2379 other", "malformed endpoint")]
     [InlineData("host,tls", "write tls=true")]
     [InlineData("host,tls=yes", "true or false")]
     [InlineData("host,tls=false,tls.keyFile=a", "Tls is false, but keyFile is set")]
@@ -69,6 +72,20 @@ public sealed class ServicesTests
     {
         using var host = NewHost(services => services.AddTikvClient(Section(settings)));
         Assert.Contains(expected, (await Assert.ThrowsAsync<InvalidRequestException>(() => host.StartAsync())).Message);
+    }
+
+    [Theory]
+    [InlineData("{}")]
+    [InlineData("null")]
+    public void Empty_TLS_section_is_refused_but_a_null_value_keeps_its_default(string empty)
+    {
+        var options = new TikvClientOptions();
+        StrictSettings.Bind(options, Json("""{ "Keyspace": null, "CallTimeout": null }"""));
+        Assert.Equal(new TikvClientOptions(), options);
+        var refusal = Assert.Throws<InvalidRequestException>(() => StrictSettings.Bind(options, Json($$"""{ "Tls": {{empty}} }""")));
+        Assert.StartsWith("Tls is empty", refusal.Message, StringComparison.Ordinal);
+
+        static IConfiguration Json(string text) => new ConfigurationBuilder().AddJsonStream(new MemoryStream(text.B())).Build();
     }
 
     [Fact]

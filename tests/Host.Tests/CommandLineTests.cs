@@ -805,6 +805,14 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal((1, ""), (again.ExitCode, again.Output));
         Assert.EndsWith("keyspace shop exists already, with id 1\n", again.Error, StringComparison.Ordinal);
         Assert.Contains("letters", (await RunAsync("ctl", "keyspace", "create", "a b")).Error, StringComparison.Ordinal);
+        foreach (var kind in new[] { "raw", "txn" })
+        {
+            Assert.Equal(0, (await RunAsync(kind, "put", "only-in-shop", kind, "--keyspace", "shop")).ExitCode);
+            Assert.Equal((0, kind + "\n", ""), await RunAsync(kind, "get", "only-in-shop", "--keyspace", "1"));
+            Assert.Equal(3, (await RunAsync(kind, "get", "only-in-shop")).ExitCode);
+        }
+
+        Assert.Contains("keyspace absent cannot be opened", (await RunAsync("raw", "get", "k", "--keyspace", "absent")).Error);
         Assert.Contains("disabled", (await RunAsync("ctl", "keyspace", "disable", "shop")).Output, StringComparison.Ordinal);
         Assert.Contains("disabled", (await RunAsync("ctl", "keyspace", "show", "shop")).Output, StringComparison.Ordinal);
         Assert.Contains("enabled", (await RunAsync("ctl", "keyspace", "enable", "shop")).Output, StringComparison.Ordinal);

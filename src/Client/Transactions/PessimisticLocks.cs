@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
@@ -18,6 +19,10 @@ internal sealed class PessimisticLocks : IDisposable
 
     private readonly TxnCluster _cluster;
     private readonly ulong _startTs;
+
+    /// <summary>The keys that may be locked. The thread that closes the client reads them, too.</summary>
+    private readonly ConcurrentQueue<ByteString> _requested = new();
+    private CancellationTokenRegistration _releaseOnClose;
     private HeartBeat? _heartBeat;
 
     /// <summary>The last release of locks. It completes when the locks are free.</summary>
@@ -44,7 +49,14 @@ internal sealed class PessimisticLocks : IDisposable
         await ReleasedAsync(call).ConfigureAwait(false);
         var isFirst = Primary is null;
         Primary ??= keys[0];
-        _heartBeat ??= new HeartBeat(_cluster, Primary, _startTs);
+        foreach (var key in keys)
+            _requested.Enqueue(key);
+        if (isFirst)
+        {
+            _heartBeat = new HeartBeat(_cluster, Primary, _startTs);
+            _releaseOnClose = _cluster.Closing.Register(() => Release(_requested.Distinct(), ulong.MaxValue));
+        }
+
         var statement = new Statement(this, call, keys, wait, latest);
         try
         {
@@ -88,9 +100,11 @@ internal sealed class PessimisticLocks : IDisposable
         call.ThrowIfEnded();
     }
 
-    /// <summary>Stops the heartbeats.</summary>
+    /// <summary>Stops the heartbeats. From now on, closing the client does not release the locks.</summary>
     public void Dispose()
     {
+        _releaseOnClose.Dispose();
+        _requested.Clear();
         _heartBeat?.Dispose();
         _heartBeat = null;
     }

@@ -26,6 +26,13 @@ internal sealed class CommonOptions
     private readonly Option<FileInfo?> _cert = TlsFile("--cert", "Client certificate, if the cluster requires one; needs --key");
     private readonly Option<FileInfo?> _key = TlsFile("--key", "Private key of --cert");
 
+    private readonly Option<string?> _keyspace = new("--keyspace")
+    {
+        Description = "Keyspace of the keys: its name or id (default: DEFAULT)",
+        HelpName = "NAME",
+        Recursive = true,
+    };
+
     private readonly Option<bool> _json = new("--json")
     {
         Description = "Print the result as one JSON document, or as one per line for lists",
@@ -56,6 +63,13 @@ internal sealed class CommonOptions
         command.Add(_cacert);
         command.Add(_cert);
         command.Add(_key);
+    }
+
+    /// <summary>Adds the options, and <c>--keyspace</c>, to a command that reads or writes keys.</summary>
+    public void AddWithKeyspaceTo(Command command)
+    {
+        command.Add(_keyspace);
+        AddTo(command);
     }
 
     public Output Output(ParseResult parsed) =>
@@ -106,6 +120,7 @@ internal sealed class CommonOptions
         var (authority, certificate, key) = (parsed.GetValue(_cacert), parsed.GetValue(_cert), parsed.GetValue(_key));
         return new TikvClientOptions
         {
+            Keyspace = parsed.GetValue(_keyspace),
             CallTimeout = Timeout(parsed),
             ConnectTimeout = Timeout(parsed),
             Tls = authority is null && certificate is null && key is null ? null : new TikvTlsOptions

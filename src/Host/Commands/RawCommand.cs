@@ -23,7 +23,7 @@ internal static class RawCommand
         };
         foreach (var transfer in TransferCommands.Create(_common, _keys))
             command.Add(transfer);
-        _common.AddTo(command);
+        _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);
         return command;
     }

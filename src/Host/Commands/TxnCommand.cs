@@ -22,7 +22,7 @@ internal static class TxnCommand
             Get(),
             Put(), Delete(), Scan(), Run(), Shell(),
         };
-        _common.AddTo(command);
+        _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);
         return command;
     }

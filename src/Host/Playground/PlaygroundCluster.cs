@@ -47,9 +47,10 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             + (management.Length == 0 ? "" : $"; management {management}") + $"; data in {Root}{DescribeGrpc()}");
         if (_options.Processes)
             _output.Message("processes: " + string.Join(", ", _nodes.Where(n => n.IsRunning).Select(Describe)));
+        var endpoint = _options.PortOffset == 0 ? "" : $" --endpoint {PlaygroundAddress.GrpcOf(1, _options).PdAddress}";
         _output.Message(
             "Enter 'stop N' or 'start N' to stop or start store N. Ctrl-C ends the playground. "
-                + "To try it, run this in a second terminal: ./tkv raw put hello world");
+                + $"To try it, run this in a second terminal: ./tkv raw put hello world{endpoint}");
         _output.Flush();
         await ExecuteCommandsAsync(commands, cancellation);
         _output.Message("stopping");

@@ -29,6 +29,15 @@ public static class KeyRanges
 
     public static ByteString MaxStart(ByteString left, ByteString right) => Compare(left, right) >= 0 ? left : right;
 
+    /// <summary>Returns the first key after all keys with a prefix; empty if there is none.</summary>
+    public static byte[] EndOfPrefix(ReadOnlySpan<byte> prefix)
+    {
+        var end = prefix.TrimEnd(byte.MaxValue).ToArray();
+        if (end.Length > 0)
+            end[^1]++;
+        return end;
+    }
+
     /// <summary>Formats a region's range for messages, for example <c>[6162, +inf)</c>.</summary>
     public static string Describe(Region region) =>
         $"[{(region.StartKey.IsEmpty ? "-inf" : Convert.ToHexString(region.StartKey.Span))}, " +

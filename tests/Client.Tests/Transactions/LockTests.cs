@@ -193,6 +193,20 @@ public class LockTests
 
     /// <summary>A store lets a request wait for the first lock that it finds, and reports only that lock.</summary>
     [Fact]
+    public async Task Closing_a_client_releases_the_locks_of_its_open_transactions()
+    {
+        var closed = await _cluster.ConnectAsync();
+        var open = await closed.Transactions.BeginAsync(_pessimistic);
+        await open.PutAsync("a", "new");
+        await open.LockAsync("x");
+        _time.Run(() => closed.DisposeAsync().AsTask());
+
+        await using var client = await _cluster.ConnectAsync();
+        using var next = await client.Transactions.BeginAsync(_pessimistic);
+        Assert.Equal(["old", "old"], _time.Run(() => next.LockAsync(["a", "x"], wait: TimeSpan.Zero)).Select(value => value.S()));
+    }
+
+    [Fact]
     public async Task Locks_of_a_dead_client_are_resolved_at_once_and_together()
     {
         var keys = Enumerable.Range(0, 30).Select(i => (TikvBytes)$"{(i % 2 == 0 ? "k" : "n")}{i}".B()).ToList();
@@ -478,8 +492,11 @@ public class LockTests
         var client = await _cluster.ConnectAsync();
         var transaction = await client.Transactions.BeginAsync(_pessimistic);
         await transaction.LockAsync(keys);
-        // Disposing the client ends its heartbeats, but not the transaction.
+        // The heartbeats end, and the release of the locks never reaches the stores.
+        var handler = _cluster.OnKv;
+        _cluster.OnKv = (_, _, _, _) => Task.FromResult<IRegionResponse?>(new PessimisticRollbackResponse());
         _time.Run(() => client.DisposeAsync().AsTask());
+        _cluster.OnKv = handler;
         _time.Pass(TimeSpan.FromMinutes(1));
         return transaction.StartTimestamp;
     }
