@@ -8,5 +8,8 @@ public static class TikvClientAdmin
     {
         /// <summary>Manages the stores, regions, keyspaces, PD members and nodes of the cluster.</summary>
         public AdminApi Admin => new(client.Cluster);
+
+        /// <summary>Reads the cluster's health, recent figures, events and heat map.</summary>
+        public MonitoringApi Monitoring => new(client.Cluster);
     }
 }
