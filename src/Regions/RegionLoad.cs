@@ -2,7 +2,7 @@ namespace TiKvActors.Regions;
 
 /// <summary>
 /// Counts the requests and data that a region's peer has served since it started. The readers add what they have read, so that part is
-/// thread-safe. The rest belongs to the peer's thread.
+/// thread-safe. Only the peer's thread adds the rest. Any thread may read the totals.
 /// </summary>
 internal sealed class RegionLoad(StoreCounters store)
 {
@@ -15,8 +15,8 @@ internal sealed class RegionLoad(StoreCounters store)
     private long _readRequests;
 
     public LoadTotals Totals => new(
-        _writtenBytes, _writtenRows, Volatile.Read(ref _readBytes), Volatile.Read(ref _readRows), _writeRequests, _readRequests,
-        TimeSpan.FromTicks(Volatile.Read(ref _scanTicks)));
+        Volatile.Read(ref _writtenBytes), Volatile.Read(ref _writtenRows), Volatile.Read(ref _readBytes), Volatile.Read(ref _readRows),
+        Volatile.Read(ref _writeRequests), Volatile.Read(ref _readRequests), TimeSpan.FromTicks(Volatile.Read(ref _scanTicks)));
 
     public void AddRequests(int writes, int reads)
     {

@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-
 namespace TiKvActors.Regions;
 
 /// <summary>Counters of a store's work since it was opened.</summary>
@@ -12,7 +10,6 @@ public sealed class StoreCounters
     private long _writtenRows;
     private long _readBytes;
     private long _readRows;
-    private readonly ConcurrentDictionary<ulong, byte> _led = new();
     private int _hibernated;
     private int _damagedReplicas;
     private long _failedReads;
@@ -37,9 +34,9 @@ public sealed class StoreCounters
     public long ReadRows => Volatile.Read(ref _readRows);
 
     /// <summary>The number of regions that are led here now.</summary>
-    public int Leaders => _led.Count;
+    public int Leaders => Leaderships.Count;
 
-    internal IEnumerable<ulong> Led => _led.Keys;
+    internal Leaderships Leaderships { get; } = new();
 
     /// <summary>The number of regions whose peer here is hibernating now.</summary>
     public int Hibernated
@@ -61,16 +58,6 @@ public sealed class StoreCounters
     public long FailedReads => Volatile.Read(ref _failedReads);
 
     internal void AddFailedRead() => Interlocked.Increment(ref _failedReads);
-
-    internal bool IsLed(ulong regionId) => _led.ContainsKey(regionId);
-
-    internal void SetLed(ulong regionId, bool isLed)
-    {
-        if (isLed)
-            _led[regionId] = 0;
-        else
-            _led.TryRemove(regionId, out _);
-    }
 
     internal void AddAcknowledgedWrites(int count) => Interlocked.Add(ref _acknowledgedWrites, count);
 

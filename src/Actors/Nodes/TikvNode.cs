@@ -2,6 +2,7 @@ using Akka;
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Gateway;
+using TiKvActors.Actors.Heat;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
@@ -106,6 +107,14 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Context.ActorOf(MembersProxy.Props(_settings.Meta), "members");
         if (_extension.KeepsData)
             Open();
+        StartHeatKeeper();
+    }
+
+    private void StartHeatKeeper()
+    {
+        var extension = _extension;
+        var counters = _settings.StoreEnabled ? extension.Counters : null;
+        Context.ActorOf(HeatKeeper.Props(counters, () => extension.Node?.StoreAddresses ?? [], _clock), HeatKeeper.Name);
     }
 
     /// <summary>PD reaches the meta group's members itself, so it runs whether this node's engines are open or not.</summary>

@@ -82,7 +82,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         switch (message)
         {
             case SafePointReported when _walk is null && _safePoints.Gc > 0 && _services.HasTransactions:
-                _regions.Begin([.. _services.Counters.Led], _safePoints.Gc);
+                _regions.Begin([.. _services.Counters.Leaderships.RegionIds], _safePoints.Gc);
                 BeginWalk(TimeSpan.Zero);
                 break;
             case SafePointReported:

@@ -126,7 +126,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         if (_services.PdTime.Milliseconds is not { } time)
             return [];
-        var led = _services.Ranges.Owned.Where(r => _services.Counters.IsLed(r.Id)).ToList();
+        var led = _services.Ranges.Owned.Where(r => _services.Counters.Leaderships.Contains(r.Id)).ToList();
         var now = time - (long)_interval.TotalMilliseconds;
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);

@@ -15,6 +15,7 @@ internal sealed class NodeState(
 {
     private volatile StoreServices? _services;
     private volatile IActorRef? _gateway;
+    private volatile IReadOnlyList<string> _storeAddresses = [];
     private volatile Acceptance _store = Acceptance.Given;
     private volatile Acceptance _member = Acceptance.Given;
 
@@ -69,6 +70,13 @@ internal sealed class NodeState(
     {
         get => _services;
         set => _services = value;
+    }
+
+    /// <summary>host:port of all stores that PD has listed last, without the removed ones. Thread-safe.</summary>
+    public IReadOnlyList<string> StoreAddresses
+    {
+        get => _storeAddresses;
+        set => _storeAddresses = value;
     }
 
     /// <summary>Whether PD has registered the store. Always given on a node without a store. Thread-safe.</summary>

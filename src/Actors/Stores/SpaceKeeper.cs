@@ -210,7 +210,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 
     void IReclaimerHost.Counted(ulong regionId, ulong version, RangeSize size)
     {
-        if (_node.Counters.IsLed(regionId))
+        if (_node.Counters.Leaderships.Contains(regionId))
             _node.Services?.Router.Find(regionId)?.Tell(new PeerMessage.Counted(version, size), ActorRefs.NoSender);
     }
 

@@ -486,6 +486,7 @@ internal sealed partial class Store
 
     private bool LearnAddresses(IReadOnlyList<Protocol.Metapb.Store> stores)
     {
+        _node.StoreAddresses = [.. stores.Select(store => store.Address)];
         var changed = false;
         foreach (var store in stores)
         {

@@ -1,4 +1,5 @@
 using Grpc.Core;
+using TiKvActors.Monitoring.Heat;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
@@ -77,6 +78,11 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
 
     public override Task<CompactStoreResponse> CompactStore(CompactStoreRequest request, ServerCallContext context) =>
         AskStoreAsync<CompactStoreResponse>(request.StoreId, "space", request, context);
+
+    public override Task<HeatMap> GetHeatMap(HeatMapRequest request, ServerCallContext context) =>
+        HeatGrid.WhyInvalid(request) is { } why
+            ? throw RpcErrors.Of(StatusCode.InvalidArgument, why)
+            : AskNodeAsync<HeatMap>("heat", request, context);
 
     public override Task<MetaMembersResponse> ChangeMembers(MetaMembersRequest request, ServerCallContext context) =>
         AskNodeAsync<MetaMembersResponse>("members", request, context);

@@ -247,6 +247,11 @@ public static class Manifests
         ("eM", MoveShardsRequest.Descriptor),
         ("eMr", MoveShardsResponse.Descriptor),
 
+        ("hM", HeatMapRequest.Descriptor),
+        ("hMr", HeatMap.Descriptor),
+        ("hR", HeatRecordsRequest.Descriptor),
+        ("hRr", HeatRecordsResponse.Descriptor),
+
         ("xB", TxnBeginRequest.Descriptor),
         ("xBr", TxnBeginResponse.Descriptor),
         ("xG", TxnGetRequest.Descriptor),

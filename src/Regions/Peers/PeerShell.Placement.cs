@@ -12,6 +12,9 @@ internal sealed partial class PeerShell
     private TimeSpan _splitAskedAt;
     private IReadOnlyList<MetaPeer> _reportedPending = [];
 
+    /// <summary>Null unless the peer leads.</summary>
+    private Leadership? _leadership;
+
     private RequestHeader PdHeader() => new() { ClusterId = _host.ClusterId, SenderId = _host.Config.StoreId };
 
     private void ReportToPd()
@@ -101,13 +104,35 @@ internal sealed partial class PeerShell
     private void OnRoleChange()
     {
         _wasLeader = _peer.IsLeader;
-        _host.Counters.SetLed(_start.RegionId, _wasLeader);
         if (!_wasLeader)
+        {
+            EndLeadership();
             return;
+        }
+
+        BeginLeadership();
         _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term);
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
         MeasureIfDue();
+    }
+
+    private void BeginLeadership() => _host.Counters.Leaderships.Begin(_leadership = new Leadership(_peer.Region, _load));
+
+    private void EndLeadership()
+    {
+        _host.Counters.Leaderships.End(_start.RegionId);
+        _leadership = null;
+    }
+
+    /// <summary>Shows a leader's present range and size to other threads.</summary>
+    private void UpdateLeadership()
+    {
+        if (_leadership is null)
+            return;
+        if (_leadership.Version != _peer.Region.RegionEpoch.Version)
+            BeginLeadership();
+        _leadership.Bytes = _size.Size.Bytes;
     }
 
     private void OnSplit(SplitTask split)

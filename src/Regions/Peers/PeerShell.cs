@@ -110,7 +110,7 @@ internal sealed partial class PeerShell
         }
 
         if (_wasLeader)
-            _host.Counters.SetLed(_start.RegionId, isLed: false);
+            EndLeadership();
     }
 
     /// <returns>False if the message is not meant for a peer.</returns>
@@ -208,6 +208,7 @@ internal sealed partial class PeerShell
                 if (_peer.Region.RegionEpoch.Version != version)
                     _size.Reset();
                 CountWritten(applied.Written);
+                UpdateLeadership();
                 MeasureIfDue();
                 foreach (var effect in applied.Effects)
                     ReportMergeEvent(effect);
@@ -234,9 +235,11 @@ internal sealed partial class PeerShell
                 break;
             case RegionMeasured measured:
                 OnMeasured(measured);
+                UpdateLeadership();
                 break;
             case PeerMessage.Counted counted:
                 OnCounted(counted);
+                UpdateLeadership();
                 break;
             case DataSynced synced:
                 _failPoints.Hit(RegionFailPoints.TruncateSynced);

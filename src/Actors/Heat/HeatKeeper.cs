@@ -1,0 +1,105 @@
+using Akka.Actor;
+using Akka.Cluster;
+using TiKvActors.Monitoring.Heat;
+using TiKvActors.Protocol;
+using TiKvActors.Regions;
+
+namespace TiKvActors.Actors.Heat;
+
+/// <summary>
+/// <c>/user/tikv/heat</c>: records the load and size of the regions that the node's store leads, and joins the records of all nodes into
+/// heat maps. It reads the counters of the peers itself, so it sends nothing to them, to the store or to PD.
+/// </summary>
+/// <param name="counters">Null on a node without a store.</param>
+/// <param name="storeAddresses">Returns host:port of the cluster's stores, as far as the node knows them.</param>
+internal sealed class HeatKeeper(StoreCounters? counters, Func<IEnumerable<string>> storeAddresses, MonotonicClock clock)
+    : UntypedActor, IWithTimers
+{
+    public const string Name = "heat";
+
+    private sealed class Record
+    {
+        public static readonly Record Instance = new();
+    }
+
+    private static readonly TimeSpan _nodeTimeout = TimeSpan.FromSeconds(1.5);
+
+    private readonly HeatRecorder _recorder = new();
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    public static Props Props(StoreCounters? counters, Func<IEnumerable<string>> storeAddresses, MonotonicClock clock) =>
+        Akka.Actor.Props.Create(() => new HeatKeeper(counters, storeAddresses, clock)).WithDispatcher("tikv.dispatchers.slow");
+
+    protected override void PreStart()
+    {
+        if (counters is not null)
+            ScheduleRecord();
+    }
+
+    protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case Record:
+                _recorder.Record(clock.UnixMilliseconds, [.. counters!.Leaderships.TakeAll().Select(Read)]);
+                ScheduleRecord();
+                break;
+            case HeatRecordsRequest request:
+                Sender.Tell(_recorder.Answer(request));
+                break;
+            case HeatMapRequest request when HeatGrid.WhyInvalid(request) is null:
+                GatherAsync(Context.System, FindNodes(), request).PipeTo(Sender);
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void ScheduleRecord() =>
+        Timers.StartSingleTimer(nameof(Record), Record.Instance, HeatRecorder.UntilNextRecord(clock.UnixMilliseconds));
+
+    private static RegionReading Read(Leadership leadership)
+    {
+        var load = leadership.TakeLoad();
+        return new RegionReading(
+            leadership.StartKey, leadership.EndKey, load.ReadRows, load.WrittenRows, load.ReadBytes, load.WrittenBytes, leadership.Bytes);
+    }
+
+    /// <summary>Returns the members of the Akka cluster, and the stores. A store that has crashed is no longer a member.</summary>
+    private List<string> FindNodes()
+    {
+        var system = (ExtendedActorSystem)Context.System;
+        var members = system.Settings.HasCluster ? Cluster.Get(system).State.Members.Select(m => m.Address) : [];
+        var addresses = members.Append(system.Provider.DefaultAddress).Select(a => $"{a.Host}:{a.Port}");
+        return [.. addresses.Union(storeAddresses()).Order(StringComparer.Ordinal)];
+    }
+
+    private static async Task<HeatMap> GatherAsync(ActorSystem system, List<string> nodes, HeatMapRequest request)
+    {
+        var question = new HeatRecordsRequest { Metric = request.Metric, FromMillis = request.FromMillis, ToMillis = request.ToMillis };
+        // The grid is computed on the thread pool, even if all nodes have answered already.
+        var answers = await Task.WhenAll(nodes.Select(node => AskAsync(system, node, question)))
+            .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        var map = HeatGrid.Join(request, [.. answers.OfType<HeatRecordsResponse>()]);
+        map.MissingNodes.Add(nodes.Where((_, i) => answers[i] is null));
+        return map;
+    }
+
+    /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
+    private static async Task<HeatRecordsResponse?> AskAsync(ActorSystem system, string node, HeatRecordsRequest question)
+    {
+        if (NodeConnections.Get(system).LossOf(node) is not { } loss)
+            return null;
+        try
+        {
+            return await system.ActorSelection(NodePaths.UserActor(system, node, Name))
+                .Ask<HeatRecordsResponse>(question, _nodeTimeout, loss).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
+        {
+            return null;
+        }
+    }
+}
