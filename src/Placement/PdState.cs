@@ -326,6 +326,8 @@ internal sealed class PdState
     /// <inheritdoc cref="RegionVerifier.Completed"/>
     public long CompletedVerifications => _verifier.Completed;
 
+    public int RunningOperators => _operators.Running.Count;
+
     /// <inheritdoc cref="OperatorTable.TakeEnded"/>
     public IReadOnlyList<RegionOperator> TakeEndedOperators() => _operators.TakeEnded();
 

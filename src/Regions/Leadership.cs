@@ -13,6 +13,7 @@ internal sealed class Leadership(Region region, RegionLoad load)
     private LoadTotals _taken = load.Totals;
     private LoadTotals? _final;
     private long _bytes;
+    private long _logLag;
 
     public ulong RegionId { get; } = region.Id;
 
@@ -27,6 +28,13 @@ internal sealed class Leadership(Region region, RegionLoad load)
     {
         get => Volatile.Read(ref _bytes);
         set => Volatile.Write(ref _bytes, value);
+    }
+
+    /// <summary>The entries that the slowest follower lacked at the leader's last report to PD, or when it fell asleep.</summary>
+    public long LogLag
+    {
+        get => Volatile.Read(ref _logLag);
+        set => Volatile.Write(ref _logLag, value);
     }
 
     /// <summary>Returns the load since the last call.</summary>

@@ -45,6 +45,10 @@ public sealed class StoreCounters
         internal set => Volatile.Write(ref _hibernated, value);
     }
 
+    internal RaftCounters Raft { get; } = new();
+
+    internal LockCounters Locks { get; } = new();
+
     internal RegionChanges Changes { get; } = new();
 
     /// <summary>The number of replicas here that have met a damaged file, and are not replaced yet.</summary>

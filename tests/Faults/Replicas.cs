@@ -44,7 +44,8 @@ internal static class Replicas
     }
 
     private static int CountHibernating(string metrics) => metrics.Split('\n')
-        .Where(line => line.StartsWith("tikv_store_hibernated_regions{", StringComparison.Ordinal))
+        .Where(line => line.StartsWith("tikv_raftstore_hibernated_peer_state{", StringComparison.Ordinal)
+            && line.Contains("state=\"hibernated\"", StringComparison.Ordinal))
         .Sum(line => int.Parse(line.Split(' ')[^1], CultureInfo.InvariantCulture));
 
     /// <returns>False if the replicas of a region have not applied the same entries and so can't be compared.</returns>

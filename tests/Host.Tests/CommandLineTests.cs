@@ -407,7 +407,7 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal("admin", done.GetProperty("kind").GetString());
         using var http = new HttpClient();
         await Eventually.TrueAsync(
-            async () => (await http.GetStringAsync($"{cluster.Management}/metrics")).Contains("kind=\"admin\",", StringComparison.Ordinal),
+            async () => (await http.GetStringAsync($"{cluster.Management}/metrics")).Contains("type=\"admin\"", StringComparison.Ordinal),
             "the metrics count the operator");
         Assert.Contains(
             "balance-leader", (await JsonAsync("ctl", "region", "why", id))[0].GetProperty("findings").EnumerateArray()

@@ -2,6 +2,7 @@ using Akka;
 using Akka.Actor;
 using Akka.Cluster;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Metrics;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Persistence.RocksDb;
@@ -10,7 +11,6 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.Journal;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
@@ -65,7 +65,7 @@ public sealed class TikvExtension : IExtension
             throw new ArgumentException(
                 $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)");
         ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
-        var metrics = new NodeMetrics(this);
+        var metrics = new NodeInstruments(Address);
         system.RegisterOnTermination(metrics.Dispose);
         system.RegisterOnTermination(OnTerminated);
         // Akka runs termination callbacks in reverse order, and Terminate returns after the one registered last. Registering this one again
@@ -81,6 +81,7 @@ public sealed class TikvExtension : IExtension
             Membership = TikvMembership.Get(system);
         NodeConnections.Get(system);
         Root = system.ActorOf(TikvNode.Props(Settings, this, new MonotonicClock(TimeProvider.System)), "tikv");
+        PublishMetrics(metrics, system);
     }
 
     public TikvSettings Settings { get; }
@@ -230,6 +231,20 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public bool HandsOver { get; set; } = true;
 
+    private void PublishMetrics(NodeInstruments metrics, ExtendedActorSystem system)
+    {
+        AkkaMetrics.Publish(metrics, system, Root);
+        GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
+        if (!KeepsData)
+            return;
+        StoreMetrics.Publish(metrics, () => Node, Counters, Disk);
+        new EngineMetrics(() => Engines).Publish(metrics);
+        if (!Settings.StoreEnabled)
+            return;
+        RaftMetrics.Publish(metrics, () => Node?.Services, Counters);
+        TransactionMetrics.Publish(metrics, () => Node, Counters);
+    }
+
     /// <summary>Reads the settings. If PD is a cluster singleton, the node's role decides whether PD may run on it.</summary>
     private static TikvSettings SettingsOf(ActorSystem system)
     {
@@ -246,16 +261,6 @@ public sealed class TikvExtension : IExtension
         {
             lock (_gate)
                 return _open is not null;
-        }
-    }
-
-    /// <summary>The journal's statistics, read while the engines can't be closed. Null while they are closed.</summary>
-    internal JournalStatistics? JournalStatistics
-    {
-        get
-        {
-            lock (_gate)
-                return _open?.Journal.Statistics;
         }
     }
 

@@ -114,7 +114,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         var extension = _extension;
         var counters = _settings.StoreEnabled ? extension.Counters : null;
-        Context.ActorOf(HeatKeeper.Props(counters, () => extension.Node?.StoreAddresses ?? [], _clock), HeatKeeper.Name);
+        var props = HeatKeeper.Props(counters, () => extension.Node?.KnownStores.Select(store => store.Address) ?? [], _clock);
+        Context.ActorOf(props, HeatKeeper.Name);
     }
 
     /// <summary>PD reaches the meta group's members itself, so it runs whether this node's engines are open or not.</summary>

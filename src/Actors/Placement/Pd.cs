@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using System.Security.Cryptography;
 using Akka.Actor;
 using Akka.Event;
@@ -95,8 +94,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly TimestampOracle<TimestampCaller> _timestamps;
     private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = Context.GetLogger();
-    private readonly Meter _meter = new(Telemetry.MeterName);
-    private readonly Counter<long> _endedOperators;
+    private readonly PdMetrics _metrics;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
@@ -116,14 +114,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         (_settings, _random, _clock) = (settings, random, _group.Clock);
         _state = new PdState(settings.Config, random.IncarnationId(), () => _group.Members);
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
-        _endedOperators = _meter.CreateCounter<long>("tikv.pd.operators", unit: null, "PD's changes of regions that have ended");
-        var node = new KeyValuePair<string, object?>("node", settings.Config.Address);
-        _meter.CreateObservableGauge(
-            "tikv.pd.inconsistent_regions", () => new Measurement<long>(_state.InconsistentRegions, node), unit: null,
-            "Regions whose replicas differ");
-        _meter.CreateObservableCounter(
-            "tikv.pd.verifications", () => new Measurement<long>(_state.CompletedVerifications, node), unit: null,
-            "Comparisons of a region in which all replicas took part");
+        _metrics = new PdMetrics(settings.Config.Address, _state);
         JournalPluginId = "akka.persistence.journal.replicated";
         SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
     }
@@ -206,6 +197,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         WaitForLeaseExpiry();
         Self.Tell(RecordCluster.Instance);
         Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, _settings.ScheduleInterval);
+        Context.ActorOf(PdSurvey.Props(_state.ClusterId, _metrics), "survey");
         if (_settings is { Gateway: not null, Config.Gc: not null })
             Context.ActorOf(GcWorker.Props(_state.ClusterId, _state.ApiVersion, _settings), "gc");
     }
@@ -325,7 +317,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         foreach (var ended in _state.TakeEndedOperators())
         {
-            _endedOperators.Add(1, new("node", _settings.Config.Address), new("kind", ended.Goal.Kind), new("status", $"{ended.Status}"));
+            _metrics.CountEndedOperator(ended.Goal.Kind, ended.Status);
             _log.OperatorEnded(
                 ended.Goal.Kind, ended.Goal.RegionId, ended.Goal.Reason, $"{ended.Status}", ended.EndedAt - ended.Began, ended.Detail);
         }
@@ -428,7 +420,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         WarnIfClockIsBehind();
         _timestamps.Prepare(_clock.Now, _clock.UnixMilliseconds);
         foreach (var answer in _timestamps.TakeAnswers(_clock.Now))
+        {
             answer.Caller.Tell(_state.Timestamps(answer.Count, answer.Last));
+            _metrics.CountTimestamps(answer.Count);
+        }
+
         if (_timestamps.ExtendWindow(_clock.Now, _clock.UnixMilliseconds) is not { } end)
             return;
         PersistAsync(_state.ExtendTimestamps(end, _settings.Timestamps.Lease), @event =>
@@ -451,7 +447,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     protected override void PostStop()
     {
         EndTimestamps("PD has stopped on this node");
-        _meter.Dispose();
+        _metrics.Dispose();
         base.PostStop();
     }
 

@@ -112,6 +112,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 }
 
                 _log.LocksResolved(cleaned.Locks);
+                _services.Counters.Locks.Expired.Add(cleaned.Locks);
                 if (!_next.IsEmpty)
                     Self.Tell(Poll.Instance);
                 break;

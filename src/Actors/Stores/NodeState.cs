@@ -15,15 +15,22 @@ internal sealed class NodeState(
 {
     private volatile StoreServices? _services;
     private volatile IActorRef? _gateway;
-    private volatile IReadOnlyList<string> _storeAddresses = [];
     private volatile Acceptance _store = Acceptance.Given;
     private volatile Acceptance _member = Acceptance.Given;
+    private volatile IReadOnlyList<Protocol.Metapb.Store>? _knownStores;
 
     public StoreEngines Engines => engines;
 
     public OpenSnapshots Snapshots => snapshots;
 
     public StoresFile StoresFile => storesFile;
+
+    /// <summary>The stores of the cluster, without tombstones, as PD last reported them to this node's store. Thread-safe.</summary>
+    public IReadOnlyList<Protocol.Metapb.Store> KnownStores
+    {
+        get => _knownStores ?? storesFile.Read();
+        set => _knownStores = value;
+    }
 
     public MonotonicClock Clock => clock;
 
@@ -70,13 +77,6 @@ internal sealed class NodeState(
     {
         get => _services;
         set => _services = value;
-    }
-
-    /// <summary>host:port of all stores that PD has listed last, without the removed ones. Thread-safe.</summary>
-    public IReadOnlyList<string> StoreAddresses
-    {
-        get => _storeAddresses;
-        set => _storeAddresses = value;
     }
 
     /// <summary>Whether PD has registered the store. Always given on a node without a store. Thread-safe.</summary>

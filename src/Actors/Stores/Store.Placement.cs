@@ -480,13 +480,13 @@ internal sealed partial class Store
 
     private void OnStores(IReadOnlyList<Protocol.Metapb.Store> stores)
     {
-        if (LearnAddresses(stores))
+        if (LearnAddresses(stores) || stores.Count != _node.KnownStores.Count)
             _node.StoresFile.Write(stores, _slowWorker, Self, _log);
+        _node.KnownStores = stores;
     }
 
     private bool LearnAddresses(IReadOnlyList<Protocol.Metapb.Store> stores)
     {
-        _node.StoreAddresses = [.. stores.Select(store => store.Address)];
         var changed = false;
         foreach (var store in stores)
         {

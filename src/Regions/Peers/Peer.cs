@@ -157,6 +157,11 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     /// <summary>Whether this peer leads and a voter has not responded for a while.</summary>
     public bool HasAbsentMember => Region.Peers.Any(p => _raft.IsAbsent(p.Id));
 
+    public bool KnowsLeader => _raft.LeaderId != 0;
+
+    /// <summary>The entries that the slowest follower lacks, among those that have answered this leader.</summary>
+    public ulong LogLag => _raft.Followers.Where(f => f.MatchIndex > 0).Select(f => LastIndex - f.MatchIndex).DefaultIfEmpty().Max();
+
     /// <summary>The region's leader; null if none is known.</summary>
     public MetaPeer? Leader => _raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, _raft.LeaderId);
 

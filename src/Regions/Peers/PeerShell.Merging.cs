@@ -94,6 +94,7 @@ internal sealed partial class PeerShell
         _failPoints.Hit(MergeFailPoints.MergeOwned);
         _host.RegionMerged(merge.Source, merge.PreparedAt);
         _host.Events.RegionMerged(_start.RegionId, _start.Self.Id, merge.Source.Id);
+        _host.Counters.Raft.Merges.Add(1);
     }
 
     /// <summary>

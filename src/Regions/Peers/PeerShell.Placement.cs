@@ -55,6 +55,7 @@ internal sealed partial class PeerShell
         if (_size.IsKnown)
             heartbeat.Statistics = TakeStatistics(now);
         _host.SendHeartbeat(heartbeat);
+        _leadership?.LogLag = (long)_peer.LogLag;
     }
 
     private RegionHeartbeat MakeHeartbeat() => new()
@@ -111,6 +112,7 @@ internal sealed partial class PeerShell
         }
 
         BeginLeadership();
+        _host.Counters.Raft.ElectionsWon.Add(1);
         _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term);
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
@@ -139,6 +141,7 @@ internal sealed partial class PeerShell
     {
         StartCreated(split.Derived, split.Created, split.Campaign);
         _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)]);
+        _host.Counters.Raft.Splits.Add(1);
         if (split.Campaign)
             _host.TellPd(new ReportBatchSplitRequest { Header = PdHeader(), Regions = { split.Regions } });
     }

@@ -34,6 +34,8 @@ internal sealed partial class PeerShell
             case PeerMessage.SnapshotMade made:
                 _failPoints.Hit(RegionFailPoints.SnapshotMade);
                 _snapshotsMade.Add(made);
+                if (made.Region is not null)
+                    _host.Counters.Raft.SnapshotsMade.Add(1);
                 OfferSnapshots();
                 return true;
             case PeerMessage.SnapshotDelivered delivered:
@@ -45,6 +47,7 @@ internal sealed partial class PeerShell
                 return true;
             case PeerMessage.SnapshotPullFailed failed:
                 _failPoints.Hit(RegionFailPoints.PullFailed);
+                _host.Counters.Raft.SnapshotsNotReceived.Add(1);
                 if (_peer.SnapshotPullFailed(failed.Announcement))
                     _host.Ranges.CancelReservation(_start.RegionId);
                 return true;
@@ -188,6 +191,7 @@ internal sealed partial class PeerShell
             TruncatedState = install.Record.Snapshot
         });
         _host.Events.SnapshotInstalled(_start.RegionId, _start.Self.Id, install.Record.Snapshot.Index);
+        _host.Counters.Raft.SnapshotsInstalled.Add(1);
         // The peer's acknowledgement has to leave, even if a pump was skipped during the installation.
         _pumping = false;
         _phase = Phase.Running;

@@ -88,6 +88,7 @@ internal sealed partial class PeerShell
                 DeadlockKeyHash = held.KeyHash,
                 WaitChain = { cycle.WaitChain, cycle.Wait },
             };
+            _host.Counters.Locks.Deadlocks.Add(1);
             _peer.Scheduler.DeadlockFound(cycle.Wait.Txn, RegionKeys.FromTxnKey(cycle.Wait.Key), deadlock);
         }
     }

@@ -45,6 +45,7 @@ internal sealed partial class PeerShell
     private readonly PeerStart _start;
     private readonly FailPoints _failPoints;
     private readonly PeerTicks _ticks;
+    private readonly PeerGauges _gauges;
 
     private Phase _phase = Phase.Recovering;
     private Peer _peer = null!;
@@ -65,6 +66,7 @@ internal sealed partial class PeerShell
         _start = start;
         _failPoints = host.Engine.FailPoints;
         _ticks = new PeerTicks(host.Ticks);
+        _gauges = new PeerGauges(host.Counters);
         _load = new RegionLoad(host.Counters);
         _size = new SizeWatch(host.Config.Split);
         _loadSplitter = new LoadSplitter(host.Config.Split);
@@ -109,6 +111,7 @@ internal sealed partial class PeerShell
                 request.Fail(RegionErrors.NotLeader(_start.RegionId, null));
         }
 
+        _gauges.Stop();
         if (_wasLeader)
             EndLeadership();
     }
@@ -288,6 +291,7 @@ internal sealed partial class PeerShell
 
         if (_peer.IsLeader && HasCaughtUp())
             SendHeartbeat(_host.Now);
+        _leadership?.LogLag = (long)_peer.LogLag;
         ReportHibernation();
     }
 
@@ -394,6 +398,7 @@ internal sealed partial class PeerShell
             Truncate(truncate);
         foreach (var split in output.SplitIdsWanted)
             AskForSplitIds(split);
+        _gauges.Update(_peer);
         if (_wasLeader != _peer.IsLeader)
             OnRoleChange();
         if (output.ReportToPd)

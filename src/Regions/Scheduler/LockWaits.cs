@@ -14,6 +14,9 @@ internal sealed class LockWaits
 
     public int Count => _waits.Count;
 
+    /// <summary>The number of waits that have begun.</summary>
+    public long Begun => _lastNumber;
+
     public IReadOnlyCollection<LockWait> All => _waits.Values;
 
     public LockWait Add(LatchedRequest request, LatchedStep.Wait wait, TimeSpan since, TimeSpan until)

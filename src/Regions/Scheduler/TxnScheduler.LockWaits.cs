@@ -24,6 +24,8 @@ internal sealed partial class TxnScheduler
 
     public IReadOnlyCollection<LockWait> WaitsForLocks => _lockWaits.All;
 
+    public long LockWaitsBegun => _lockWaits.Begun;
+
     private void WaitForLock(LatchedRequest request, LatchedStep.Wait wait, TimeSpan now)
     {
         // The request was woken, but another transaction has locked the key first. The time that it has already waited counts.

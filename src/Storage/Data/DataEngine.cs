@@ -66,10 +66,13 @@ public sealed partial class DataEngine : IDataEngine
         // The rows of the meta group are in the column family default, too.
         _families = [.. families.Append(ColumnFamily.Default).Select(f => _db.GetColumnFamily(ColumnFamilies.NameOf(f)))];
         Files = new EngineFiles(_db, _gate, path, [.. families.Select(Handle)]);
+        Counters = new EngineCounters(_db, _gate, databaseOptions, [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]);
         Space = new DataSpace(this, expiry);
     }
 
     public EngineFiles Files { get; }
+
+    public EngineCounters Counters { get; }
 
     public DataSpace Space { get; }
 

@@ -26,6 +26,7 @@ internal static class EngineOptions
 
     public static DbOptions Database(EngineSettings settings) => new DbOptions()
         .TrackClosedWals()
+        .CountTickers()
         .SetCreateIfMissing()
         .SetCreateMissingColumnFamilies()
         .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
@@ -78,6 +79,13 @@ internal static class EngineOptions
     private static DbOptions TrackClosedWals(this DbOptions options)
     {
         Native.Instance.rocksdb_options_set_track_and_verify_wals_in_manifest(options.Handle, 1);
+        return options;
+    }
+
+    /// <summary>Makes RocksDB count for <see cref="EngineCounters"/>, but without histograms and timers, which cost much more.</summary>
+    private static DbOptions CountTickers(this DbOptions options)
+    {
+        Native.Instance.rocksdb_options_set_statistics_level(options.EnableStatistics().Handle, StatisticsLevel.ExceptHistogramOrTimers);
         return options;
     }
 

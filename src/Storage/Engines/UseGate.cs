@@ -20,15 +20,22 @@ internal sealed class UseGate(string name)
     /// <exception cref="ObjectDisposedException">The engine is closing or closed.</exception>
     public void Enter()
     {
+        if (!TryEnter())
+            throw new ObjectDisposedException(name);
+    }
+
+    /// <returns>False if the engine is closing or closed.</returns>
+    public bool TryEnter()
+    {
         if (Interlocked.Increment(ref _state) > 0)
         {
             if (!_perfCountersDisabled)
                 DisablePerfCounters();
-            return;
+            return true;
         }
 
         Exit();
-        throw new ObjectDisposedException(name);
+        return false;
     }
 
     /// <summary>Enters once more, even while the gate is closing. The caller must already be inside.</summary>

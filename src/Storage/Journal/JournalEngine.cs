@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
-using System.Globalization;
 using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol;
@@ -22,7 +21,6 @@ public sealed partial class JournalEngine
     private const string WrittenFailPoint = "journal-written";
 
     private readonly UseGate _gate;
-    private readonly DbOptions _options;
     private readonly RocksDb _db;
     private readonly Watermark _watermark;
     private readonly GroupCommit _commits;
@@ -47,12 +45,12 @@ public sealed partial class JournalEngine
         // Every write was synced, so only the last record can be torn. Damage before it is an error, and must not be taken for the end of
         // the log.
         LogDamage = WriteAheadLog.CutTornEnd(path);
-        _options = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency).EnableStatistics();
+        var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency);
         // An event belongs right after the last one of its persistence id, so the write buffer need not search for its place.
         var familyOptions = EngineOptions.Family(settings, cache).SetInsertHintPrefix(Keys.JournalPrefixBytes);
         // A compaction reserves the space for a whole file in advance, also on a disk that is almost full.
         familyOptions.SetTargetFileSizeBase((ulong)settings.WriteBufferBytes);
-        _db = EngineOptions.Open(_options, path, familyOptions);
+        _db = EngineOptions.Open(databaseOptions, path, familyOptions);
         try
         {
             LoadNumbers();
@@ -66,6 +64,7 @@ public sealed partial class JournalEngine
             throw;
         }
         Files = new EngineFiles(_db, _gate, path, [_db.GetDefaultColumnFamily()]);
+        Counters = new EngineCounters(_db, _gate, databaseOptions, [("default", _db.GetDefaultColumnFamily())]);
         ReplayChunkEvents = options.Settings.ReplayChunkEvents;
         _commits = new GroupCommit($"journal {Path.GetFileName(Path.GetDirectoryName(path))}", batch =>
         {
@@ -91,8 +90,8 @@ public sealed partial class JournalEngine
         get
         {
             var counters = _commits.Counters;
-            return new JournalStatistics(
-                counters.Batches, ReadSyncs(), counters.Requests, counters.Events, counters.Bytes, counters.LargestBatch);
+            var syncs = Counters.ReadTickers("rocksdb.wal.synced")[0];
+            return new JournalStatistics(counters.Batches, syncs, counters.Requests, counters.Events, counters.Bytes, counters.LargestBatch);
         }
     }
 
@@ -100,6 +99,8 @@ public sealed partial class JournalEngine
     public int SlowScore => _commits.SlowScore;
 
     public EngineFiles Files { get; }
+
+    public EngineCounters Counters { get; }
 
     /// <summary>Describes the torn end that was cut off the log when it was opened; null if the log was complete.</summary>
     internal LogDamage? LogDamage { get; }
@@ -206,19 +207,5 @@ public sealed partial class JournalEngine
             _numbers[Keys.PersistenceIdOf(iterator.GetKeySpan())] = number;
             _lastNumber = Math.Max(_lastNumber, number);
         }
-    }
-
-    private long ReadSyncs()
-    {
-        const string name = "rocksdb.wal.synced COUNT : ";
-        var statistics = _options.GetStatisticsString() ?? "";
-        // The engine may be closed and unreachable by now. The finalizer of the options must not free the statistics during the call.
-        GC.KeepAlive(_options);
-        var start = statistics.IndexOf(name, StringComparison.Ordinal);
-        if (start < 0)
-            return 0;
-        var digits = statistics.AsSpan(start + name.Length);
-        var end = digits.IndexOf('\n');
-        return long.Parse(end < 0 ? digits : digits[..end], CultureInfo.InvariantCulture);
     }
 }

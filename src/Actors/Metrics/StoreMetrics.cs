@@ -1,0 +1,39 @@
+using TiKvActors.Actors.Stores;
+using TiKvActors.Regions;
+
+namespace TiKvActors.Actors.Metrics;
+
+/// <summary>The metrics of a node's data directory and its disk.</summary>
+internal static class StoreMetrics
+{
+    /// <param name="node">Returns null while the engines are closed.</param>
+    public static void Publish(NodeInstruments metrics, Func<NodeState?> node, StoreCounters counters, DiskState disk)
+    {
+        metrics.Gauge("tikv.store.open", "1 if the store's engines are open, else 0", () => node() is null ? 0 : 1);
+        metrics.Gauge("tikv.store.size_bytes", "The disk's capacity, what the store may still fill, and what it uses", () => Sizes());
+        metrics.Gauge(
+            "tikv.store.disk_full", "1 if the store refuses writes because its disk is almost full, else 0",
+            () => disk.Full is null ? 0 : 1);
+        metrics.Gauge(
+            "tikv.store.damaged", "1 if a table file is damaged, so that the store must be replaced, else 0",
+            () => node()?.Engines.Data.Damage is null ? 0 : 1);
+        metrics.Gauge("tikv.store.damaged_replicas", "Damaged replicas that are not replaced yet", () => counters.DamagedReplicas);
+        metrics.Counter("tikv.store.failed_reads", "Reads for clients or snapshots that the disk has failed", () => counters.FailedReads);
+        metrics.Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () => counters.AcknowledgedWrites);
+
+        IEnumerable<Sample> Sizes()
+        {
+            if (disk.Capacity > 0)
+            {
+                yield return new Sample(disk.Capacity, ("type", "capacity"));
+                yield return new Sample(disk.Available, ("type", "available"));
+            }
+
+            if (node()?.Engines is { } engines)
+            {
+                var families = engines.Data.Counters.ReadSizes().Concat(engines.Journal.Counters.ReadSizes());
+                yield return new Sample(families.Sum(family => family.Value), ("type", "used"));
+            }
+        }
+    }
+}

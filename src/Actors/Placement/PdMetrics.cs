@@ -1,0 +1,124 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using TiKvActors.Placement;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Regions;
+
+namespace TiKvActors.Actors.Placement;
+
+/// <summary>
+/// The metrics of one incarnation of PD. An export reads single numbers, and the answers that <see cref="PdSurvey"/> got last, so it never
+/// waits for PD's actor. Thread-safe.
+/// </summary>
+internal sealed class PdMetrics : IDisposable
+{
+    private static readonly (StoreCondition Condition, string Type)[] _conditions =
+    [
+        (StoreCondition.Up, "store_up_count"),
+        (StoreCondition.Disconnected, "store_disconnected_count"),
+        (StoreCondition.Down, "store_down_count"),
+        (StoreCondition.Removing, "store_offline_count"),
+        (StoreCondition.Tombstone, "store_tombstone_count"),
+    ];
+
+    private static readonly (RegionProblem Problem, string Type)[] _problems =
+    [
+        (RegionProblem.MissingPeer, "miss-peer-region-count"),
+        (RegionProblem.ExtraPeer, "extra-peer-region-count"),
+        (RegionProblem.DownPeer, "down-peer-region-count"),
+        (RegionProblem.PendingPeer, "pending-peer-region-count"),
+        (RegionProblem.RemovingPeer, "offline-peer-region-count"),
+        (RegionProblem.LearnerPeer, "learner-peer-region-count"),
+        (RegionProblem.EmptyRegion, "empty-region-count"),
+        (RegionProblem.NoLeader, "no-leader-region-count"),
+        (RegionProblem.MisplacedPeer, "misplaced-peer-region-count"),
+        (RegionProblem.DamagedPeer, "damaged-peer-region-count"),
+    ];
+
+    private static readonly (OperatorStatus Status, string Event)[] _events =
+    [
+        (OperatorStatus.Success, "finish"),
+        (OperatorStatus.Timeout, "timeout"),
+        (OperatorStatus.Cancel, "cancel"),
+        (OperatorStatus.Replace, "replace"),
+    ];
+
+    private readonly NodeInstruments _metrics;
+    private readonly ConcurrentDictionary<(string Kind, OperatorStatus Status), long> _ended = new();
+    private readonly Tally _timestampRequests = new();
+    private readonly Tally _timestamps = new();
+    private volatile GetStoreStatusResponse? _stores;
+    private volatile CheckRegionsResponse? _regions;
+    private volatile GetGCStateResponse? _gc;
+
+    /// <param name="address">host:port of PD's node.</param>
+    public PdMetrics(string address, PdState state)
+    {
+        _metrics = new NodeInstruments(address);
+        _metrics.Gauge("pd.tso.role", "1 if PD serves on this node, 0 while it starts or ends", () => state.IsServing ? 1 : 0);
+        _metrics.Counter("pd.tso.requests", "Requests for timestamps that PD has granted", () => _timestampRequests.Value);
+        _metrics.Counter("pd.tso.timestamps", "Timestamps that PD has issued", () => _timestamps.Value);
+        _metrics.Gauge("pd.cluster.status", "Stores in each state, regions, and leaders", () => ClusterStatus());
+        _metrics.Gauge("pd.scheduler.store_status", "Replicas, leaders and scores of each store", () => StoreStatus());
+        _metrics.Gauge("pd.regions.status", "Regions with each kind of problem", () => RegionStatus());
+        _metrics.Gauge("pd.schedule.running_operators", "Changes of regions that are under way", () => state.RunningOperators);
+        _metrics.CounterWithoutSuffix("pd.schedule.operators_count", "Changes of regions that have ended", () =>
+            from kind in _ended.Keys.Select(key => key.Kind).Distinct()
+            from end in _events
+            select new Sample(_ended.GetValueOrDefault((kind, end.Status)), ("type", kind), ("event", end.Event)));
+        _metrics.Gauge("pd.gc.gc_safepoint", "The safe points, as timestamps", () => FromGc(gc =>
+            [new(gc.GcState.GcSafePoint, ("type", "gc_safepoint")), new(gc.GcState.TxnSafePoint, ("type", "txn_safepoint"))]));
+        _metrics.Gauge(
+            "pd.gc.safepoint_age_seconds", "How far the GC safe point is behind PD's time; 0 until there is one",
+            () => FromGc(gc => [new(AgeOfSafePoint(gc))]));
+        _metrics.Gauge("pd.gc.barriers", "Barriers that keep old versions", () => FromGc(gc => [new(gc.GcState.GcBarriers.Count)]));
+        _metrics.Gauge("tikv.pd.inconsistent_regions", "Regions whose replicas differ", () => state.InconsistentRegions);
+        _metrics.Counter(
+            "tikv.pd.verifications", "Comparisons of a region in which all replicas took part", () => state.CompletedVerifications);
+    }
+
+    public void CountTimestamps(uint count)
+    {
+        _timestampRequests.Add(1);
+        _timestamps.Add(count);
+    }
+
+    public void CountEndedOperator(string kind, OperatorStatus status) => _ended.AddOrUpdate((kind, status), 1, (_, count) => count + 1);
+
+    public void Update(GetStoreStatusResponse stores) => _stores = stores;
+
+    public void Update(CheckRegionsResponse regions) => _regions = regions;
+
+    public void Update(GetGCStateResponse gc) => _gc = gc;
+
+    public void Dispose() => _metrics.Dispose();
+
+    private IEnumerable<Sample> ClusterStatus() => _stores is not { Stores: var stores } status ? [] :
+    [
+        .. _conditions.Select(c => new Sample(stores.Count(store => store.Condition == c.Condition), ("type", c.Type))),
+        new Sample(status.Replication.Regions, ("type", "region_count")),
+        new Sample(stores.Sum(store => (long)store.Leaders), ("type", "leader_count")),
+    ];
+
+    private IEnumerable<Sample> StoreStatus()
+    {
+        foreach (var store in _stores?.Stores.Where(store => store.Condition != StoreCondition.Tombstone) ?? [])
+        {
+            var id = store.Store.Id.ToString(CultureInfo.InvariantCulture);
+            (string, string)[] labels = [("address", store.Store.Address), ("store", id)];
+            yield return new Sample(store.Regions, [.. labels, ("type", "region_count")]);
+            yield return new Sample(store.Leaders, [.. labels, ("type", "leader_count")]);
+            yield return new Sample(store.RegionScore, [.. labels, ("type", "region_score")]);
+            yield return new Sample(store.LeaderScore, [.. labels, ("type", "leader_score")]);
+        }
+    }
+
+    private IEnumerable<Sample> RegionStatus() => _regions is not { Problems: var found } ? [] :
+        _problems.Select(p => new Sample(found.FirstOrDefault(count => count.Problem == p.Problem)?.Regions ?? 0, ("type", p.Type)));
+
+    private Sample[] FromGc(Func<GetGCStateResponse, Sample[]> read) => _gc is { } gc ? read(gc) : [];
+
+    private static double AgeOfSafePoint(GetGCStateResponse gc) =>
+        gc.GcState.GcSafePoint == 0 ? 0 : ((long)gc.NowMillis - TimestampLayout.Physical((long)gc.GcState.GcSafePoint)) / 1000.0;
+}

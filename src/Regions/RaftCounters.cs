@@ -1,0 +1,20 @@
+namespace TiKvActors.Regions;
+
+/// <summary>Counts what happens in the Raft groups of a store's peers. Thread-safe.</summary>
+internal sealed class RaftCounters
+{
+    /// <summary>The peers that know no leader now.</summary>
+    public Tally Leaderless { get; } = new();
+
+    public Tally ElectionsWon { get; } = new();
+
+    public Tally Splits { get; } = new();
+
+    public Tally Merges { get; } = new();
+
+    public Tally SnapshotsMade { get; } = new();
+
+    public Tally SnapshotsNotReceived { get; } = new();
+
+    public Tally SnapshotsInstalled { get; } = new();
+}

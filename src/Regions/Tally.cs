@@ -1,0 +1,25 @@
+namespace TiKvActors.Regions;
+
+/// <summary>A number to which any thread may add.</summary>
+internal sealed class Tally
+{
+    private long _value;
+
+    public long Value => Volatile.Read(ref _value);
+
+    public void Add(long amount) => Interlocked.Add(ref _value, amount);
+}
+
+/// <summary>One peer's part of a <see cref="Tally"/>. Setting the same value again costs only a comparison. Single-threaded.</summary>
+internal sealed class TallyShare(Tally total)
+{
+    private long _value;
+
+    public void Set(long value)
+    {
+        if (value == _value)
+            return;
+        total.Add(value - _value);
+        _value = value;
+    }
+}

@@ -1,0 +1,61 @@
+using System.Globalization;
+using RocksDbSharp;
+
+namespace TiKvActors.Storage.Engines;
+
+/// <summary>Reads RocksDB's figures about one engine. Thread-safe, also while the engine closes and afterwards.</summary>
+public sealed class EngineCounters
+{
+    private readonly RocksDb _db;
+    private readonly UseGate _gate;
+    private readonly DbOptions _options;
+    private readonly IReadOnlyList<(string Name, ColumnFamilyHandle Handle)> _families;
+
+    /// <param name="options">The options with which the engine was opened. They own its tickers.</param>
+    internal EngineCounters(RocksDb db, UseGate gate, DbOptions options, IReadOnlyList<(string, ColumnFamilyHandle)> families) =>
+        (_db, _gate, _options, _families) = (db, gate, options, families);
+
+    /// <summary>Returns a numeric property, such as <c>rocksdb.estimate-num-keys</c>, of each column family.</summary>
+    /// <returns>Empty if the engine is closing or closed.</returns>
+    /// <exception cref="ArgumentException">RocksDB has no such property.</exception>
+    public IReadOnlyList<(string Name, double Value)> ReadProperty(string property)
+    {
+        if (!_gate.TryEnter())
+            return [];
+        try
+        {
+            return [.. _families.Select(family => (family.Name, Parse(_db.GetProperty(property, family.Handle))))];
+        }
+        finally
+        {
+            _gate.Exit();
+        }
+
+        double Parse(string? text) => double.Parse(
+            text ?? throw new ArgumentException($"RocksDB has no property {property}", nameof(property)), CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>Returns the bytes in the table files and write buffers of each column family.</summary>
+    /// <returns>Empty if the engine is closing or closed.</returns>
+    public IEnumerable<(string Name, double Value)> ReadSizes() => ReadProperty("rocksdb.total-sst-files-size")
+        .Zip(ReadProperty("rocksdb.cur-size-all-mem-tables"), (tables, buffers) => (tables.Name, tables.Value + buffers.Value));
+
+    /// <summary>Returns RocksDB's counters with these names, such as <c>rocksdb.stall.micros</c>. They start at 0 with the engine.</summary>
+    /// <exception cref="ArgumentException">RocksDB has no such ticker.</exception>
+    public long[] ReadTickers(params string[] names)
+    {
+        // RocksDB's numbers for the tickers change between its versions, so they are found by name.
+        var statistics = _options.GetStatisticsString() ?? "";
+        // The engine may be closed and unreachable by now. The finalizer of the options must not free the statistics during the call.
+        GC.KeepAlive(_options);
+        return Array.ConvertAll(names, name =>
+        {
+            var label = $"{name} COUNT : ";
+            var start = statistics.IndexOf(label, StringComparison.Ordinal);
+            if (start < 0)
+                throw new ArgumentException($"RocksDB has no ticker {name}", nameof(names));
+            var rest = statistics.AsSpan(start + label.Length);
+            return long.Parse(rest[..rest.IndexOf('\n')], CultureInfo.InvariantCulture);
+        });
+    }
+}
