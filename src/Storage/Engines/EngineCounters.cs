@@ -40,7 +40,7 @@ public sealed class EngineCounters
     public IEnumerable<(string Name, double Value)> ReadSizes() => ReadProperty("rocksdb.total-sst-files-size")
         .Zip(ReadProperty("rocksdb.cur-size-all-mem-tables"), (tables, buffers) => (tables.Name, tables.Value + buffers.Value));
 
-    /// <summary>Returns RocksDB's counters with these names, such as <c>rocksdb.stall.micros</c>. They start at 0 with the engine.</summary>
+    /// <summary>Returns RocksDB's counters with these names, such as <c>rocksdb.stall.micros</c>. They start at 0.</summary>
     /// <exception cref="ArgumentException">RocksDB has no such ticker.</exception>
     public long[] ReadTickers(params string[] names)
     {

@@ -91,7 +91,8 @@ public sealed partial class JournalEngine
         {
             var counters = _commits.Counters;
             var syncs = Counters.ReadTickers("rocksdb.wal.synced")[0];
-            return new JournalStatistics(counters.Batches, syncs, counters.Requests, counters.Events, counters.Bytes, counters.LargestBatch);
+            return new JournalStatistics(
+                counters.Batches, syncs, counters.Requests, counters.Events, counters.Bytes, counters.LargestBatch);
         }
     }
 
