@@ -32,6 +32,14 @@ internal static class LogMessages
     public static void HeapNearlyFull(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA176 Refusing requests until memory is free: {Reason}", reason);
 
+    /// <summary>Logs no warning, because a busy machine or a contended lock makes requests slow without anything being wrong.</summary>
+    public static void SlowRequest(this ILoggingAdapter log, Protocol.SlowRequest request, int notLogged) => log.Info(
+        "TKA503 Slow {Request} in region {RegionId}: {Milliseconds} ms, mostly in {Stage} ({Stages}), result {Result}, "
+            + "start timestamp {StartTs}, trace {TraceId}; slow requests not logged before it: {NotLogged}",
+        request.Kind, request.RegionId, request.Micros / 1000, request.Stages.MaxBy(s => s.Micros)!.Stage,
+        string.Join(", ", request.Stages.Select(s => FormattableString.Invariant($"{s.Stage} {s.Micros / 1000.0:0.#} ms"))),
+        request.Result, request.StartTs, request.TraceId.Length > 0 ? request.TraceId : "none", notLogged);
+
     public static void StoreRegistered(this ILoggingAdapter log, ulong storeId, ulong clusterId, string address) =>
         log.Info("TKA104 Store {StoreId} is registered in cluster {ClusterId} with the address {Address}", storeId, clusterId, address);
 

@@ -6,6 +6,7 @@ using Akka.Cluster.Tools.Singleton;
 using Akka.Configuration;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Meta;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Placement;
 using TiKvActors.Placement.SafePoints;
@@ -64,6 +65,8 @@ public sealed partial record TikvSettings
     internal SnapshotSettings Snapshot { get; private init; } = null!;
 
     internal GatewaySettings Gateway { get; private init; } = null!;
+
+    internal RequestMonitorSettings RequestMonitor { get; private init; } = null!;
 
     internal MetaSettings Meta { get; private init; } = null!;
 
@@ -158,6 +161,8 @@ public sealed partial record TikvSettings
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = new SnapshotSettings(
                 Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), ReadSnapshotRate(config)),
+            RequestMonitor = new RequestMonitorSettings(
+                NotNegative(config, "monitoring.slow-threshold"), Ratio(config, "monitoring.trace-sample-ratio")),
             Gateway = new GatewaySettings(
                 Count(config, "gateway.max-requests"),
                 SizeOrAuto(config, "gateway.max-requests-size", budget.RequestBytes),
@@ -373,6 +378,11 @@ public sealed partial record TikvSettings
         var count = config.ReadInt(key);
         return count > 0 ? count : throw Invalid(key, count, "positive");
     }
+
+    private static double Ratio(Config config, string key) =>
+        double.TryParse(config.GetString(key), NumberStyles.Float, CultureInfo.InvariantCulture, out var ratio) && ratio is >= 0 and <= 1
+            ? ratio
+            : throw Invalid(key, config.GetString(key), "a number from 0 to 1");
 
     private static int Bytes(Config config, string key) =>
         config.ReadByteSize(key) is { } bytes and > 0 and <= int.MaxValue

@@ -37,7 +37,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
         return ByteString.CopyFrom(id);
     }
 
-    public override void OnSending(ulong regionId, string address) => ClientTelemetry.NoteRegion(regionId, address);
+    public override void OnSending(Context context, string address) => ClientTelemetry.NoteRequest(context, address);
 
     public override void OnAttemptFailed(Operation operation, Problem problem, string text) =>
         Telemetry.NoteRetry(operation, problem.ToString(), text);

@@ -3,6 +3,7 @@ using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
 namespace TiKvActors.Client;
@@ -37,12 +38,17 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
 
     private static bool IsObserved => _source.HasListeners() || _duration.Enabled;
 
-    /// <summary>Records the region and the store that the running call asks. A later request replaces them.</summary>
-    public static void NoteRegion(ulong regionId, string address)
+    /// <summary>
+    /// Records the region and the store that the running call asks; a later request replaces them. Makes the call's span the parent of the
+    /// store's spans.
+    /// </summary>
+    public static void NoteRequest(Context context, string address)
     {
         if (CurrentSpan is not { } span)
             return;
-        span.SetTag("tikv.region.id", (long)regionId);
+        if (span.IdFormat == ActivityIdFormat.W3C)
+            context.TraceParent = span.Id!;
+        span.SetTag("tikv.region.id", (long)context.RegionId);
         if (NetworkAddress.Split(address) is var (host, port))
             span.SetTag("network.peer.address", host).SetTag("network.peer.port", port);
     }

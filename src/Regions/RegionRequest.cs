@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
@@ -22,6 +23,9 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     public Context Context { get; } = context;
 
     public TimeSpan Deadline { get; } = deadline;
+
+    /// <summary>Is told whenever the request begins to do or wait for something else. Null if the request is not monitored.</summary>
+    public RequestTimeline? Timeline { get; set; }
 
     /// <summary>Set by the peer: the request must read a snapshot in which at least this index is applied.</summary>
     public ulong MinAppliedIndex { get; set; }

@@ -28,9 +28,9 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     /// <summary>Returns an id by which a call can be traced; empty if calls have none.</summary>
     public virtual ByteString NextTraceId() => ByteString.Empty;
 
-    /// <summary>Called before each request to a store.</summary>
+    /// <summary>Called before each request to a store, and may add to its context.</summary>
     /// <param name="address">HOST:PORT of the store.</param>
-    public virtual void OnSending(ulong regionId, string address)
+    public virtual void OnSending(Context context, string address)
     {
     }
 

@@ -94,7 +94,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         var timeout = TimeoutOf(request);
         using var attempt = call.StartAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
-        environment.OnSending(context.RegionId, address);
+        environment.OnSending(context, address);
         var delivery = new Delivery();
         IRegionResponse response;
         try

@@ -17,7 +17,8 @@ public class DependencyTests
     [InlineData("TiKvActors.Raft", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf", "RocksDbSharp")]
     [InlineData("TiKvActors.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
-    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf",
+        "TiKvActors.Monitoring")]
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
@@ -30,7 +31,7 @@ public class DependencyTests
         "TiKvActors.Transactions", "TiKvActors.Placement",
         "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster",
         "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Persistence", "Akka.Remote", "DotNetty.Transport", "DotNetty.Common",
-        "TiKvActors.Meta", "TiKvActors.ActorProtocol", "Hyperion")]
+        "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "Hyperion")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf")]
     [InlineData(

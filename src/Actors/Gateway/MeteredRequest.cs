@@ -9,7 +9,11 @@ namespace TiKvActors.Actors.Gateway;
 /// reserved until the sender releases it. A batch is answered with <see cref="MeteredResponses"/>, a single request with its response.
 /// </summary>
 /// <param name="Memory">The sender's account of the node's <see cref="MemoryQuota"/> for responses.</param>
-public sealed record MeteredRequest(IMessage Request, MemoryAccount Memory);
+public sealed record MeteredRequest(IMessage Request, MemoryAccount Memory)
+{
+    /// <summary>When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.</summary>
+    internal long ArrivedAt { get; } = TimeProvider.System.GetTimestamp();
+}
 
 /// <summary>Responses to the batches of <see cref="MeteredRequest"/>s.</summary>
 /// <param name="ReservedBytes">The bytes to release from the account when the responses have left the process.</param>

@@ -4,6 +4,7 @@ using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
@@ -78,17 +79,17 @@ internal sealed class RequestGateway : UntypedActor
     protected override void OnReceive(object message)
     {
         if (message is MeteredRequest metered)
-            Handle(metered.Request, new ResponseMemory(metered.Memory, IsMetered: true));
+            Handle(metered.Request, new ResponseMemory(metered.Memory, IsMetered: true), metered.ArrivedAt);
         else
-            Handle(message, new ResponseMemory(_responses, IsMetered: false));
+            Handle(message, new ResponseMemory(_responses, IsMetered: false), _node.RequestMonitor.Time.GetTimestamp());
     }
 
-    private void Handle(object message, ResponseMemory memory)
+    private void Handle(object message, ResponseMemory memory, long arrivedAt)
     {
         switch (message)
         {
             case BatchCommandsRequest batch:
-                OnBatch(batch, memory);
+                OnBatch(batch, memory, arrivedAt);
                 break;
             case BatchReplies replies:
                 replies.Flush(_settings.Gateway.BatchResponseBytes);
@@ -111,12 +112,12 @@ internal sealed class RequestGateway : UntypedActor
                 });
                 break;
             case IRegionRequest request:
-                Accept(request, new DirectResponder(Sender, memory));
+                Accept(request, new DirectResponder(Sender, memory), arrivedAt);
                 ScheduleSendToPeers();
                 break;
             case RoutedPart part:
                 var ofPart = part.Memory is { } account ? new ResponseMemory(account, IsMetered: true) : memory;
-                Accept(part.Request, new DirectResponder(Sender, ofPart), isAdmitted: true);
+                Accept(part.Request, new DirectResponder(Sender, ofPart), arrivedAt, isAdmitted: true);
                 ScheduleSendToPeers();
                 break;
             case MailboxDrained:
@@ -151,7 +152,7 @@ internal sealed class RequestGateway : UntypedActor
         }
     }
 
-    private void OnBatch(BatchCommandsRequest batch, ResponseMemory memory)
+    private void OnBatch(BatchCommandsRequest batch, ResponseMemory memory, long arrivedAt)
     {
         if (!_replies.TryGetValue(Sender, out var replies))
             _replies.Add(Sender, replies = new BatchReplies(Sender, Self, memory));
@@ -166,7 +167,7 @@ internal sealed class RequestGateway : UntypedActor
                     responder.Respond(Health());
                     break;
                 case IRegionRequest request:
-                    Accept(request, responder);
+                    Accept(request, responder, arrivedAt);
                     break;
                 case BatchCommandsEmptyRequest empty:
                     responder.Respond(new BatchCommandsEmptyResponse { TestId = empty.TestId });
@@ -188,8 +189,12 @@ internal sealed class RequestGateway : UntypedActor
     /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too, routed requests could
     /// take all places and then wait for places for their parts.
     /// </param>
-    private void Accept(IRegionRequest message, IResponder responder, bool isAdmitted = false)
+    private void Accept(IRegionRequest message, IResponder responder, long arrivedAt, bool isAdmitted = false)
     {
+        var watched = _node.RequestMonitor.Begin(message, arrivedAt);
+        if (watched is not null)
+            responder = new MonitoredResponder(responder, _node.RequestMonitor, watched.Value);
+
         if (_node.Services is not { } services)
         {
             responder.Respond(RequestScope.Fail(message, WithoutStore(message.Context?.RegionId ?? 0)));
@@ -236,7 +241,7 @@ internal sealed class RequestGateway : UntypedActor
         if (context is null or { RegionId: 0 })
         {
             _router ??= NewRouter(services);
-            Route(message, scope, _router);
+            Route(message, scope, _router, watched?.Timeline);
             return;
         }
 
@@ -252,6 +257,7 @@ internal sealed class RequestGateway : UntypedActor
             return;
         }
 
+        request.Timeline = watched?.Timeline;
         if (services.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, services))
             Submit(request);
     }
@@ -316,7 +322,7 @@ internal sealed class RequestGateway : UntypedActor
     /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside of the actor. The
     /// result comes back as a <see cref="Routed"/> message.
     /// </summary>
-    private void Route(IRegionRequest message, RequestScope scope, RequestRouter router)
+    private void Route(IRegionRequest message, RequestScope scope, RequestRouter router, RequestTimeline? timeline)
     {
         if (RequestFactory.Check(message, scope.Mode) is { } refusal)
         {
@@ -324,7 +330,8 @@ internal sealed class RequestGateway : UntypedActor
             return;
         }
 
-        router.RouteAsync(message, scope.MaxResponseBytes, scope.TryReserveRow).PipeTo(
+        timeline?.Enter(RequestStage.Route);
+        router.RouteAsync(message, scope.MaxResponseBytes, scope.TryReserveRow, timeline?.Trace?.TraceParent).PipeTo(
             Self,
             success: response => new Routed(scope, response),
             failure: e => new Routed(

@@ -49,7 +49,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
     /// <param name="maxResponseBytes">The maximum size of the response that the caller accepts.</param>
     /// <param name="tryReserveRow">See <see cref="RequestScope.TryReserveRow"/>. Null if memory is not limited.</param>
-    public async Task<IMessage> RouteAsync(IRegionRequest request, int maxResponseBytes, Func<int, bool>? tryReserveRow = null)
+    /// <param name="traceParent">The request's span on this node, which becomes the parent of its parts. Null if it has none.</param>
+    public async Task<IMessage> RouteAsync(
+        IRegionRequest request, int maxResponseBytes, Func<int, bool>? tryReserveRow = null, string? traceParent = null)
     {
         var asked = request.Context?.MaxExecutionDurationMs ?? 0;
         var call = new Call(
@@ -61,6 +63,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 ? _txn : _raw;
         var context = request.Context?.Clone() ?? regions.NewContext();
         context.ReplicaRead = context.StaleRead = false;
+        context.TraceParent = traceParent ?? context.TraceParent;
+        if (context.Origin == RequestOrigin.Client)
+            context.Origin = RequestOrigin.RoutedPart;
         try
         {
             return await RouteAsync(new RoutedCall(call, regions, context, tryReserveRow), request, maxResponseBytes);

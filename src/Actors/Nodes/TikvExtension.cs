@@ -4,6 +4,7 @@ using Akka.Cluster;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
@@ -64,6 +65,8 @@ public sealed class TikvExtension : IExtension
         if (FileDescriptors.Limit is var limit and < FileDescriptors.MinLimit)
             throw new ArgumentException(
                 $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)");
+        RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, system.Log.SlowRequest);
+        system.RegisterOnTermination(RequestMonitor.Dispose);
         ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
         var metrics = new NodeMetrics(this);
         system.RegisterOnTermination(metrics.Dispose);
@@ -113,6 +116,9 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>Counters since the process started.</summary>
     public StoreCounters Counters { get; } = new();
+
+    /// <summary>The numbers and durations of the node's requests, and its slow log.</summary>
+    public RequestMonitor RequestMonitor { get; }
 
     /// <summary>
     /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines are opened the

@@ -213,6 +213,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         {
             Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
             RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
+            RequestMonitor = _extension.RequestMonitor,
             ResponseMemory = _extension.ResponseMemory,
             ReportRemoval = _extension.ReportRemoval,
             Identity = group?.Identity,

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Event;
 using Akka.Persistence;
 using Google.Protobuf;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
@@ -43,6 +44,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private readonly string _writerId = Guid.NewGuid().ToString();
     private readonly PeerShell _shell;
+    private readonly ReplicaMonitor _monitor;
     private long _lastSequenceNr;
     private bool _mustPump;
 
@@ -58,6 +60,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
+        _monitor = new ReplicaMonitor(services.RequestMonitor, start.RegionId);
         _shell = new PeerShell(this, start);
     }
 
@@ -101,6 +104,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     protected override void OnCommand(object message)
     {
+        Monitor(message);
         switch (message)
         {
             case Pump:
@@ -146,6 +150,30 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
         PumpIfIdle();
         StartOrStopTicks();
+    }
+
+    private void Monitor(object message)
+    {
+        switch (message)
+        {
+            case PeerMessage.Submit submit when RequestTrace.IsEnabled:
+                foreach (var request in submit.Requests)
+                {
+                    if (request is not ReadRequest and { Timeline: { Trace: not null } timeline })
+                        _monitor.OnSubmitted(timeline);
+                }
+
+                break;
+            case RaftMessage { Traces: { } traces } when _shell.Peer is { } peer:
+                _monitor.OnReceived(traces, peer.LastIndex);
+                break;
+            case JournalWriter.Written:
+                _monitor.OnPersisted();
+                break;
+            case PeerMessage.Applied applied:
+                _monitor.OnApplied(applied.AppliedIndex);
+                break;
+        }
     }
 
     private void StartOrStopTicks()
@@ -200,8 +228,11 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     long IPeerHost.LastSequenceNr => _lastSequenceNr;
 
-    void IPeerHost.Persist(RaftAdvanced advanced) =>
+    void IPeerHost.Persist(RaftAdvanced advanced)
+    {
+        _monitor.OnPersisting(advanced);
         _services.JournalWriter.Tell(new JournalWriter.Write(PersistenceId, _writerId, ++_lastSequenceNr, advanced), Self);
+    }
 
     /// <summary>
     /// Builds the metadata itself, because <see cref="Eventsourced.SaveSnapshot"/> would use the last sequence number that was handed out.
@@ -240,6 +271,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     void IPeerHost.Apply(IReadOnlyList<Entry> entries, bool isAwaited)
     {
+        // Followers gather their entries on purpose.
+        if (entries.Count > 0 && _shell.Peer is { IsLeader: true })
+            _monitor.OnApplying(entries[^1].Index);
         _services.Queues.Applying.Enter(entries.Count);
         _applier.Tell(new Applier.Apply(_start.RegionId, entries, isAwaited));
     }
@@ -336,6 +370,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     {
         foreach (var message in messages)
         {
+            _monitor.OnSending(message);
             if (message.ToPeer.StoreId == _services.StoreId)
                 _services.Store.Tell(new StoreMessage.Deliver(message));
             else

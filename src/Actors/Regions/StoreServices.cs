@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
@@ -76,6 +77,8 @@ internal sealed record StoreServices
     public required ReaderPool Readers { get; init; }
 
     public required QuickReads QuickReads { get; init; }
+
+    public required RequestMonitor RequestMonitor { get; init; }
 
     /// <summary>Writes the events of the peers.</summary>
     public required IActorRef JournalWriter { get; init; }

@@ -43,6 +43,8 @@ internal sealed class ActorTransport(
 
     public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
     {
+        if (request.Context.Origin == RequestOrigin.Client)
+            request.Context.Origin = RequestOrigin.Node;
         var isLocal = request.Context.Peer.StoreId == storeId;
         var loss = isLocal ? CancellationToken.None
             : _connections.LossOf(address) ?? throw new StoreUnreachableException(address, "the connection was lost");

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Akka.Actor;
 using TiKvActors.Actors.Regions;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
@@ -41,6 +42,8 @@ internal sealed class NodeState(
 
     /// <summary>Counts those of them that came without a region, so that the gateway has to route them.</summary>
     public required Admission RoutedRequests { get; init; }
+
+    public required RequestMonitor RequestMonitor { get; init; }
 
     /// <summary>The memory of the responses that are being built or sent.</summary>
     public required MemoryQuota ResponseMemory { get; init; }

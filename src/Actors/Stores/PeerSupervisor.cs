@@ -152,6 +152,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 Pool("point-reader", _settings.Store.PointReaders, reader.WithDispatcher("tikv.dispatchers.point-read")),
                 Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))),
             QuickReads = new QuickReads(() => engines.Data.NewSnapshot(onlyMemory: true), clock),
+            RequestMonitor = _node.RequestMonitor,
             JournalWriter = Context.ActorOf(JournalWriter.Props().WithDispatcher("tikv.dispatchers.store"), "journal-writer"),
             Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
             SlowWorker = _slowWorker,

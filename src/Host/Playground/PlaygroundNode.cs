@@ -20,6 +20,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     private TikvHost? _host;
     private ManagementServer? _web;
+    private TraceExport? _traces;
 
     public int Number => number;
 
@@ -58,6 +59,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         _ = ReportEndAsync(_host);
         try
         {
+            _traces = TraceExport.Start(_host.System.Settings.Config);
             if (PlaygroundAddress.ManagementOf(number, options) is { Enabled: true } management)
                 _web = await ManagementServer.StartAsync(_host, management);
         }
@@ -78,6 +80,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             return;
         (_host, var web) = (null, _web);
         _web = null;
+        using var traces = _traces;
         if (web is not null)
             await web.DisposeAsync();
         // A failure has already been reported.

@@ -31,6 +31,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
             return;
         await CheckNameAsync(node, cancellation);
         var management = options.Management(node);
+        using var traces = TraceExport.Start(node.Config ?? Config.Empty);
         await using var host = await StartAsync(node);
         await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management) : null;
         host.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");

@@ -1,3 +1,4 @@
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
@@ -252,6 +253,7 @@ internal sealed partial class Peer
         var lacksLeader = refusal is null ? request is not ReadRequest : refusal.NotLeader is not null;
         if (!lacksLeader || _held?.Count >= _config.MaxPendingRequests || _heldBytes + BytesOf(request) > _config.MaxPendingBytes)
             return false;
+        request.Timeline?.Enter(RequestStage.LeaderWait);
         (_held ??= []).Add(request);
         _heldBytes += BytesOf(request);
         return true;
@@ -279,6 +281,7 @@ internal sealed partial class Peer
 
     private void AddToBatch(RegionRequest request, IReadOnlyList<Request> mutations, int bytes)
     {
+        request.Timeline?.Enter(RequestStage.Propose);
         if (_openBatch.Count > 0 && _openBatchBytes + bytes > _config.MaxProposalBytes)
             ProposeOpenBatch();
         if (request is LatchedRequest)
@@ -338,7 +341,23 @@ internal sealed partial class Peer
         var cannotBeRefused = _raft.HasAppliedInTerm && AppliedIndex >= _lastAdminIndex;
         _proposals.AddLast(new Proposal(result.Index, result.Term, requests, EndsEarly: cannotBeRefused));
         foreach (var request in requests)
+        {
             request.MinAppliedIndex = result.Index;
+            request.Timeline?.EnterLog(result.Index);
+        }
+    }
+
+    /// <summary>Moves the timelines of the requests in consecutive entries to a stage.</summary>
+    private void EnterStage(IReadOnlyList<Protocol.Eraftpb.Entry> entries, RequestStage stage)
+    {
+        if (entries.Count == 0)
+            return;
+        for (var node = _proposals.Last; node is not null && node.Value.Index >= entries[0].Index; node = node.Previous)
+        {
+            var requests = node.Value.Requests;
+            for (var i = 0; node.Value.Index <= entries[^1].Index && i < requests.Count; i++)
+                requests[i].Timeline?.Enter(stage);
+        }
     }
 
     /// <summary>

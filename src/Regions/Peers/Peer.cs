@@ -1,3 +1,4 @@
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
@@ -253,6 +254,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         {
             RememberTerms(ready.CommittedEntries);
             SettleCommitted(ready.CommittedEntries[^1].Index);
+            EnterStage(ready.CommittedEntries, RequestStage.Apply);
             Out.Apply = ready.CommittedEntries;
             Out.AwaitsApplication |= IsLeader || Reads.AwaitsApplication;
         }
@@ -277,6 +279,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             $"region {Region.Id}, peer {Self.Id}: Ready {ready.Number} asks for a write "
                 + $"while the write of Ready {_persisting?.Number} is in flight");
         _persisting = ready;
+        EnterStage(ready.Entries, RequestStage.Persist);
         if (ready.Snapshot is not null)
             BeginInstall(ready);
         else
@@ -293,6 +296,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             ready is { Snapshot: null },
             $"region {Region.Id}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight");
         _segments.Append(ready.Entries, sequenceNr);
+        EnterStage(ready.Entries, RequestStage.Commit);
         FinishPersist(ready, sequenceNr, now);
     }
 

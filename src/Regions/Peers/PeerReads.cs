@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Google.Protobuf;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
@@ -99,11 +100,16 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     }
 
     /// <summary>Accepts the read of a latched request. The scheduler counts and answers that request.</summary>
-    public void Submit(LatchedRequest request) => _new.Add(request);
+    public void Submit(LatchedRequest request)
+    {
+        request.Timeline?.Enter(RequestStage.ReadIndex);
+        _new.Add(request);
+    }
 
     private void Add(ReadRequest read)
     {
         Pending++;
+        read.Timeline?.Enter(RequestStage.ReadIndex);
         if (raft.IsLeader)
             peer.Scheduler.BeginRead(read);
         _new.Add(read);
@@ -154,6 +160,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
                 continue;
             }
 
+            if (Math.Max(state.Index, read.MinAppliedIndex) > peer.AppliedIndex)
+                read.Timeline?.Enter(RequestStage.ApplyWait);
             if (read.MinAppliedIndex > Math.Max(state.Index, peer.AppliedIndex))
                 _waitingForMinIndex.Add(read);
             else if (state.Index <= peer.AppliedIndex)
@@ -350,6 +358,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
                 continue;
             }
 
+            read.Timeline?.Enter(RequestStage.ApplyWait);
             _waitingForMinIndex.Add(read);
             peer.Out.AwaitsApplication = true;
         }
@@ -381,7 +390,10 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         else if (Progress.SafeTs is var safeTs && read.ReadTs > safeTs)
             peer.Reply(read, RegionErrors.DataIsNotReady(peer.Region.Id, peer.Self.Id, safeTs));
         else
+        {
+            read.Timeline?.Enter(RequestStage.ReaderWait);
             peer.Out.Reads.Add(new ReadTask(read, peer.Scheduler.RegionWithSafePoint));
+        }
     }
 
     /// <summary>

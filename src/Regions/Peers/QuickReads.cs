@@ -1,3 +1,4 @@
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage.Data;
 
@@ -92,6 +93,7 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         {
             // Usually the key was not in memory. A reader tries again and reports real errors.
             Volatile.Write(ref _callsToSkip, CallsAfterMiss);
+            task.Request.Timeline?.Enter(RequestStage.ReaderWait);
             return false;
         }
     }

@@ -1,3 +1,4 @@
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage.Data;
@@ -40,6 +41,7 @@ internal static class RequestReader
             return;
         }
 
+        task.Request.Timeline?.Enter(RequestStage.Read);
         task.Request.Execute(snapshot, task.Region, clock);
         if (task.Request.IsScan)
             task.Request.Load?.AddScanTime(clock.Now - began);

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Scheduler;
@@ -26,6 +27,7 @@ internal sealed partial class TxnScheduler
 
     private void WaitForLock(LatchedRequest request, LatchedStep.Wait wait, TimeSpan now)
     {
+        request.Timeline?.Enter(RequestStage.LockWait);
         // The request was woken, but another transaction has locked the key first. The time that it has already waited counts.
         var earlier = _woken.Remove(request, out var woken) ? woken : null;
         var since = earlier?.Since ?? now;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
@@ -86,6 +87,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     private void Latch(LatchedRequest request, bool isNext = false)
     {
+        request.Timeline?.Enter(RequestStage.Latch);
         _timestamps.NoteRead(request.ReadTs);
         if (_latches.Acquire(request, request.Keys, isNext: isNext))
             Read(request);
@@ -102,6 +104,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// </summary>
     public DecisionTask Prepare(LatchedRequest request)
     {
+        // The reader doesn't touch the timeline, because this peer may answer the request meanwhile.
+        request.Timeline?.Enter(RequestStage.Read);
         request.MemoryLocks = _memoryLocks.In(region.Term);
         request.KnownWrites = _timestamps.KnownWritesIn(region.Term);
         request.KnownLocks = _ownLocks.Of(request.Keys);
@@ -128,7 +132,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         {
             Out.WantsTimestamp = true;
             if (mayWait && request.CommitsAboveReads && _timestampWaits.TryAdd(request, now))
+            {
+                request.Timeline?.Enter(RequestStage.TimestampWait);
                 return;
+            }
         }
 
         switch (request.Conclude(highestReadTs))
@@ -336,6 +343,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             mustWait |= _latches.IsHeld(key);
         }
 
+        if (mustWait)
+            write.Timeline?.Enter(RequestStage.Latch);
         return mustWait && !_latches.Acquire(write, keys, ranges);
     }
 
@@ -389,6 +398,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <summary>Returns the task to answer a read from a snapshot that is taken now. Its read index is applied.</summary>
     public ReadTask Prepare(ReadRequest read)
     {
+        read.Timeline?.Enter(RequestStage.ReaderWait);
         read.MemoryLocks = _memoryLocks.In(region.Term);
         return new ReadTask(read, RegionWithSafePoint);
     }

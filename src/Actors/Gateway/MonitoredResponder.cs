@@ -1,0 +1,17 @@
+using Google.Protobuf;
+using TiKvActors.Monitoring.Requests;
+using TiKvActors.Regions;
+
+namespace TiKvActors.Actors.Gateway;
+
+/// <summary>Reports the end of a request to the <see cref="RequestMonitor"/>, before the client can have the response.</summary>
+internal sealed class MonitoredResponder(IResponder inner, RequestMonitor monitor, WatchedRequest request) : IResponder
+{
+    public void Respond(IMessage response)
+    {
+        monitor.End(request, response);
+        inner.Respond(response);
+    }
+
+    public bool TryReserve(long bytes) => inner.TryReserve(bytes);
+}
