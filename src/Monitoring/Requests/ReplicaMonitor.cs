@@ -43,8 +43,10 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
             return;
         foreach (var write in _submitted)
         {
-            if (write.EntryIndex >= first.Index && write.EntryIndex <= entries[^1].Index)
-                (message.Traces ??= new()).Entries.Add(new TracedEntry { Index = write.EntryIndex, TraceParent = write.Trace!.TraceParent });
+            if (write.EntryIndex < first.Index || write.EntryIndex > entries[^1].Index)
+                continue;
+            message.Traces ??= new TracedEntries();
+            message.Traces.Entries.Add(new TracedEntry { Index = write.EntryIndex, TraceParent = write.Trace!.TraceParent });
         }
     }
 

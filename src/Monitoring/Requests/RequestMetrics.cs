@@ -82,9 +82,11 @@ internal sealed class RequestMetrics : IDisposable
     public void AddApplication(TimeSpan duration) => _apply.Record(duration.TotalSeconds, _node);
 
     /// <summary>Creates a histogram of seconds, in which each bucket ends at twice the end of the previous one.</summary>
-    private static Histogram<double> NewHistogram(string name, string description, double first, int buckets) => _meter.CreateHistogram(
-        name, "s", description,
-        advice: new InstrumentAdvice<double> { HistogramBucketBoundaries = [.. Enumerable.Range(0, buckets).Select(i => first * (1 << i))] });
+    private static Histogram<double> NewHistogram(string name, string description, double first, int buckets)
+    {
+        double[] ends = [.. Enumerable.Range(0, buckets).Select(i => first * (1 << i))];
+        return _meter.CreateHistogram(name, "s", description, advice: new InstrumentAdvice<double> { HistogramBucketBoundaries = ends });
+    }
 
     private IEnumerable<Measurement<long>> ObserveResults() =>
         from kind in RequestKind.All
