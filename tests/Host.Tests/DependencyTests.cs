@@ -17,7 +17,8 @@ public class DependencyTests
     [InlineData("TiKvActors.Raft", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf", "RocksDbSharp")]
     [InlineData("TiKvActors.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
-    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf",
+        "TiKvActors.Monitoring")]
     [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
