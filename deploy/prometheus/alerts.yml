@@ -1,0 +1,168 @@
+# Alerts for a cluster of TiKvActors. docs/operating/monitoring.md explains the metrics.
+groups:
+  - name: tikv-availability
+    rules:
+      - alert: TikvProcessDown
+        expr: up{job="tikv"} == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus cannot reach {{ $labels.instance }}."
+          action: "Start the process if it has ended; its log says why it did. Otherwise check the network, and the certificate of Prometheus."
+
+      - alert: TikvPdAway
+        expr: absent(pd_tso_role == 1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node runs PD, so transactions cannot begin."
+          action: "Start the PD nodes that are down; PD needs a majority of them. `tkv ctl diagnose` works without PD."
+
+      - alert: TikvRegionsWithoutLeader
+        expr: pd_regions_status{type="no-leader-region-count"} > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} regions have no leader, and serve no requests."
+          action: "Start the stores that are down. `tkv ctl region check` names the regions."
+
+      - alert: TikvReplicasWithoutLeader
+        expr: tikv_raftstore_leader_missing > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.node }} know no leader."
+          action: "Check that the node reaches the other stores, and that a majority of them runs."
+
+      - alert: TikvStoreAway
+        expr: pd_cluster_status{type=~"store_disconnected_count|store_down_count"} > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} stores send no heartbeats to PD ({{ $labels.type }})."
+          action: "`tkv ctl store list` names them. Start them, or remove those that are lost for good with `tkv ctl store remove`."
+
+      - alert: TikvMembersUnreachable
+        expr: akka_cluster_unreachable_members > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} cannot reach {{ $value }} members of the Akka cluster."
+          action: "`tkv ctl cluster show` names them. Check their processes and the network."
+
+      - alert: TikvRegionsLackReplicas
+        expr: pd_regions_status{type="miss-peer-region-count"} > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} regions have fewer replicas than they should."
+          action: "`tkv ctl store list` says what the repair waits for. Usually a store has to be added."
+
+  - name: tikv-storage
+    rules:
+      - alert: TikvStoreClosed
+        expr: tikv_store_open == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The engines of {{ $labels.node }} are closed."
+          action: "Read the reason in the node's log or at /ready, and repair the disk. The store reopens by itself unless its files are damaged."
+
+      - alert: TikvDiskFull
+        expr: tikv_store_disk_full == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} refuses writes, because its disk is almost full."
+          action: "Free space on the disk, delete data, or add a store."
+
+      - alert: TikvDiskFillsUp
+        expr: tikv_store_size_bytes{type="available"} / ignoring (type) tikv_store_size_bytes{type="capacity"} < 0.2
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Only {{ $value | humanizePercentage }} of the disk of {{ $labels.node }} is available."
+          action: "Add a store, enlarge the disk, or delete data."
+
+      - alert: TikvStoreDamaged
+        expr: tikv_store_damaged == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "A table file of {{ $labels.node }} is damaged."
+          action: "Check the disk, start a new store, and remove this one with `tkv ctl store remove`."
+
+      - alert: TikvReplicasDiffer
+        expr: tikv_pd_inconsistent_regions > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The replicas of {{ $value }} regions differ."
+          action: "`tkv ctl region check` names the regions. Replace the wrong replicas with `tkv ctl region replace-replica`."
+
+      - alert: TikvWritesStall
+        expr: rate(tikv_engine_stall_micro_seconds[5m]) > 50000
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Writes to the {{ $labels.db }} engine of {{ $labels.node }} wait for compactions."
+          action: "The disk does not keep up. Lower the rate of writes, add a store, or use a faster disk."
+
+      - alert: TikvStoreSlow
+        expr: tikv_raftstore_slow_score >= 80
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk or the network of {{ $labels.node }} is slow."
+          action: "Check the latency of its disk, and its round trips to the other nodes."
+
+  - name: tikv-requests
+    rules:
+      - alert: TikvRequestsFail
+        expr: >-
+          sum by (node) (rate(tikv_grpc_msg_fail_total[5m])) / sum by (node) (rate(tikv_requests_total[5m])) > 0.05
+          and sum by (node) (rate(tikv_grpc_msg_fail_total[5m])) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.node }} fail."
+          action: "Look at the results in the dashboard. server_is_busy means overload, and not_leader means elections."
+
+      - alert: TikvRequestsSlow
+        expr: histogram_quantile(0.99, sum by (le, node) (rate(tikv_grpc_msg_duration_seconds_bucket{type!="kv_pessimistic_lock"}[5m]))) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "One in a hundred requests to {{ $labels.node }} takes more than {{ $value | humanizeDuration }}."
+          action: "The node's slow log and the dashboard name the stage in which the time goes."
+
+      - alert: TikvMailboxGrows
+        expr: akka_mailbox_messages > 100000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} messages wait for the actor {{ $labels.actor }} of {{ $labels.node }}."
+          action: "Check whether the node lacks CPU, or its disk hangs."
+
+      - alert: TikvGcHeldBack
+        expr: pd_gc_safepoint_age_seconds > 6 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The GC safe point is {{ $value | humanizeDuration }} old, so old versions pile up."
+          action: "`tkv ctl gc status` says what holds it back. If tikv.gc.life-time is that long, raise the limit of this rule."
