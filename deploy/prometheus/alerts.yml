@@ -165,4 +165,4 @@ groups:
           severity: warning
         annotations:
           summary: "The GC safe point is {{ $value | humanizeDuration }} old, so old versions pile up."
-          action: "`tkv ctl gc status` says what holds it back. If tikv.gc.life-time is that long, raise the limit of this rule."
+          action: "`tkv ctl gc` says what holds it back. If tikv.gc.life-time is that long, raise the limit of this rule."
