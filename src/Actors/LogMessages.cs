@@ -36,9 +36,12 @@ internal static class LogMessages
     public static void SlowRequest(this ILoggingAdapter log, Protocol.SlowRequest request, int notLogged) => log.Info(
         "TKA503 Slow {Request} in region {RegionId}: {Milliseconds} ms, mostly in {Stage} ({Stages}), result {Result}, "
             + "start timestamp {StartTs}, trace {TraceId}; slow requests not logged before it: {NotLogged}",
-        request.Kind, request.RegionId, request.Micros / 1000, request.Stages.MaxBy(s => s.Micros)!.Stage,
-        string.Join(", ", request.Stages.Select(s => FormattableString.Invariant($"{s.Stage} {s.Micros / 1000.0:0.#} ms"))),
-        request.Result, request.StartTs, request.TraceId.Length > 0 ? request.TraceId : "none", notLogged);
+        args:
+        [
+            request.Kind, request.RegionId, request.Micros / 1000, request.Stages.MaxBy(s => s.Micros)!.Stage,
+            string.Join(", ", request.Stages.Select(s => FormattableString.Invariant($"{s.Stage} {s.Micros / 1000.0:0.#} ms"))),
+            request.Result, request.StartTs, request.TraceId.Length > 0 ? request.TraceId : "none", notLogged,
+        ]);
 
     public static void StoreRegistered(this ILoggingAdapter log, ulong storeId, ulong clusterId, string address) =>
         log.Info("TKA104 Store {StoreId} is registered in cluster {ClusterId} with the address {Address}", storeId, clusterId, address);

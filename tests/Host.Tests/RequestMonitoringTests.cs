@@ -87,7 +87,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
             $"--ephemeral --config \"{settings}\"", PlaygroundProcess.FreePortOffset());
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await client.Raw.PutAsync("first", "v");
-        await client.Raw.CompareAndSwapAsync("first", "v", "w");
+        await client.Raw.CompareAndSwapAsync("first", "v"u8.ToArray(), "w");
         var call = await TraceAsync(() => client.Raw.PutAsync("traced", "v"));
 
         using var http = new HttpClient();
