@@ -12,6 +12,9 @@ internal static class EngineOptions
     private const int TableFormatVersion = 5;
     private const int BytesPerSync = 1 << 20;
 
+    /// <summary>RocksDB's <c>kExceptHistogramOrTimers</c>, a level of statistics.</summary>
+    private const int ExceptHistogramOrTimers = 1;
+
     // The upper two levels are rewritten soon, so compressing them isn't worth the time.
     private static readonly Compression[] _compressionPerLevel =
         [Compression.No, Compression.No, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Zstd];
@@ -85,7 +88,7 @@ internal static class EngineOptions
     /// <summary>Makes RocksDB count for <see cref="EngineCounters"/>, but without histograms and timers, which cost much more.</summary>
     private static DbOptions CountTickers(this DbOptions options)
     {
-        Native.Instance.rocksdb_options_set_statistics_level(options.EnableStatistics().Handle, StatisticsLevel.ExceptHistogramOrTimers);
+        Native.Instance.rocksdb_options_set_statistics_level(options.EnableStatistics().Handle, ExceptHistogramOrTimers);
         return options;
     }
 
