@@ -8,7 +8,7 @@ using Grpc.Net.Client;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
-using TiKvActors.Host.Management;
+using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol.Keys;

@@ -3,6 +3,7 @@ using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Grpc.Pages;
 using TiKvActors.Host.Management;
+using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol.RaftServerpb;

@@ -33,7 +33,7 @@ internal sealed class RequestMetrics : IDisposable
 
     private readonly KeyValuePair<string, object?> _node;
 
-    /// <summary>By kind, then by result.</summary>
+    /// <summary>The answered requests by kind, then by result.</summary>
     private readonly long[][] _counts = [.. RequestKind.All.Select(_ => new long[RequestResult.All.Count])];
 
     static RequestMetrics()

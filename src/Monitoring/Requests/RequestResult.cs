@@ -17,7 +17,7 @@ internal sealed class RequestResult
     private static readonly RequestResult _keyError = new("key_error", isFailure: false);
     private static readonly RequestResult _refused = new("refused", isFailure: true);
 
-    /// <summary>By <see cref="RegionErrorKind"/>.</summary>
+    /// <summary>The results of region errors, by <see cref="RegionErrorKind"/>.</summary>
     private static readonly RequestResult[] _regionErrors = Array.ConvertAll(
         Enum.GetValues<RegionErrorKind>(),
         kind => new RequestResult(kind == RegionErrorKind.Unknown ? "region_error" : ToSnakeCase(kind.ToString()), isFailure: true));

@@ -21,7 +21,7 @@ internal sealed class RequestTimeline
     private int _passed = 1 << (int)RequestStage.Queue;
     private volatile bool _hasEnded;
 
-    /// <summary>In units of the clock's timestamps. Floats keep the object small, and are exact enough.</summary>
+    /// <summary>The time in each stage, in units of the clock's timestamps. Floats keep the object small, and are exact enough.</summary>
     private StageSums _sums;
 
     /// <param name="startedAt">The timestamp of <paramref name="time"/> at which the request entered the queue.</param>

@@ -6,7 +6,7 @@ using OpenTelemetry.Resources;
 using OpenTelemetry.Trace;
 using TiKvActors.Host.Terminal;
 
-namespace TiKvActors.Host.Management;
+namespace TiKvActors.Host.Server;
 
 /// <summary>
 /// Sends the spans of this process to a collector by OTLP, as long as a node uses it. The nodes of a process share one exporter, because
