@@ -17,7 +17,11 @@ namespace TiKvActors.Client;
 /// the lock of the primary key.
 /// </param>
 /// <param name="Kind">The operation that the transaction is about to perform on the key.</param>
-public sealed record HeldLock(byte[] Key, byte[] Primary, ulong Transaction, TimeSpan Ttl, Op Kind);
+public sealed record HeldLock(byte[] Key, byte[] Primary, ulong Transaction, TimeSpan Ttl, Op Kind)
+{
+    /// <summary>The locked key as requests have it: always with the prefix of its keyspace.</summary>
+    public ByteString RequestKey { get; init; } = ByteString.Empty;
+}
 
 public sealed partial class AdminApi
 {
@@ -86,7 +90,10 @@ public sealed partial class AdminApi
     {
         var keys = _cluster.TxnKeys;
         return new HeldLock(
-            UserKey(held.Key), UserKey(held.PrimaryLock), held.LockVersion, TimeSpan.FromMilliseconds(held.LockTtl), held.LockType);
+            UserKey(held.Key), UserKey(held.PrimaryLock), held.LockVersion, TimeSpan.FromMilliseconds(held.LockTtl), held.LockType)
+        {
+            RequestKey = held.Key,
+        };
 
         byte[] UserKey(ByteString key) => keys.Contains(key) ? keys.ToUserKey(key).ToArray() : key.ToByteArray();
     }

@@ -14,6 +14,9 @@ public sealed record RegionFilter
     /// <summary>Only regions with this problem. <see cref="RegionProblem.NoProblem"/>: all regions.</summary>
     public RegionProblem Problem { get; init; }
 
+    /// <summary>Only the region of this region key, and those after it. Empty: all regions.</summary>
+    public ByteString StartKey { get; init; } = ByteString.Empty;
+
     /// <summary>The order of the regions. The default is that of their keys.</summary>
     public RegionOrder Order { get; init; }
 
@@ -32,6 +35,7 @@ public sealed partial class AdminApi
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
         var response = await AskPdAsync<ListRegionsResponse>(call, () => new ListRegionsRequest
         {
+            StartKey = filter.StartKey,
             StoreId = filter.StoreId,
             Problem = filter.Problem,
             Order = filter.Order,

@@ -1,0 +1,59 @@
+using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Cluster;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Actions;
+
+/// <summary>The actions on keys. Each takes the parameters <c>keyspace</c>, <c>kind</c> and <c>key</c>.</summary>
+internal static class KeyChanges
+{
+    public static Task<Change> PutAsync(Visit visit)
+    {
+        var (key, value) = (Find(visit), visit.Query.Bytes("value") ?? []);
+        var client = visit.Client(key.Keyspace);
+        return Task.FromResult(new Change(
+            $"Write a {Describe(key)}",
+            [
+                $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: {Format.Preview(value)}",
+                key.Kind == KeyKind.Raw ? "Its present value and its TTL are lost." : "The write is a transaction of its own.",
+            ],
+            async () =>
+            {
+                await (key.Kind == KeyKind.Raw
+                    ? client.Raw.PutAsync(key.Key, value) : client.Transactions.RunAsync(own => own.PutAsync(key.Key, value)));
+                return "The value is stored.";
+            })
+        {
+            IsDestructive = true,
+        });
+    }
+
+    public static Task<Change> DeleteAsync(Visit visit)
+    {
+        var key = Find(visit);
+        var client = visit.Client(key.Keyspace);
+        return Task.FromResult(new Change($"Delete a {Describe(key)}", [$"The key {Format.Preview(key.Key)} is deleted."], async () =>
+        {
+            await (key.Kind == KeyKind.Raw
+                ? client.Raw.DeleteAsync(key.Key) : client.Transactions.RunAsync(own => own.DeleteAsync(key.Key)));
+            return "The key is deleted.";
+        })
+        {
+            IsDestructive = true,
+        });
+    }
+
+    /// <exception cref="RefusalException">PD is away, or the parameters name no possible key.</exception>
+    public static UserKey Find(Visit visit)
+    {
+        var query = visit.Query;
+        var (keyspace, kind, key) = (query.Text("keyspace"), query.Choice<KeyKind>("kind"), query.Bytes("key"));
+        if (RequestLimits.CheckKey(key ?? throw Query.Missing("key")) is { } complaint)
+            throw new RefusalException(Format.Sentence(complaint));
+        visit.RequirePd("This action");
+        return visit.Keys.Choose(keyspace, kind, key);
+    }
+
+    private static string Describe(UserKey key) =>
+        $"{Format.Words(key.Kind)} key{(key.Keyspace is null ? "" : $" in keyspace {key.Keyspace}")}";
+}

@@ -1,0 +1,83 @@
+using Microsoft.AspNetCore.Http;
+using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Cluster;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Actions;
+
+/// <summary>The actions on stores. Each takes the parameter <c>store</c>.</summary>
+internal static class StoreChanges
+{
+    /// <summary>The scheduler that drains a store.</summary>
+    public const string EvictLeader = "evict-leader";
+
+    public static Task<Change> DrainAsync(Visit visit)
+    {
+        var (id, store) = Find(visit);
+        if (!visit.Report.Stores.Any(other => other != store && other.Condition == StoreCondition.Up))
+            throw new RefusalException($"No other store is up to take the leaders of store {id}.", StatusCodes.Status409Conflict);
+        return Task.FromResult(new Change(
+            $"Drain store {id}",
+            [
+                $"PD moves the {Format.Count(store.Leaders, "leader")} of this store to other stores, and gives it no new ones.",
+                "Its replicas stay. Once it leads nothing, you can restart it without an election. Undrain it afterwards.",
+            ],
+            async () =>
+            {
+                await visit.Admin.ChangeSchedulerAsync(new Scheduler { Name = EvictLeader, StoreId = id }, SchedulerChange.Add);
+                return "PD has begun to move the leaders away.";
+            }));
+    }
+
+    public static Task<Change> UndrainAsync(Visit visit)
+    {
+        var (id, _) = Find(visit);
+        return Task.FromResult(new Change($"Undrain store {id}", ["PD gives this store its share of the leaders again."], async () =>
+        {
+            await visit.Admin.ChangeSchedulerAsync(new Scheduler { Name = EvictLeader, StoreId = id }, SchedulerChange.Remove);
+            return "The store may lead regions again.";
+        }));
+    }
+
+    public static Task<Change> RemoveAsync(Visit visit)
+    {
+        var (id, store) = Find(visit);
+        var others = visit.Report.Stores.Count(other => other != store && other.Condition == StoreCondition.Up);
+        var replicas = visit.Report.Replication?.Replicas ?? 0;
+        return Task.FromResult(new Change(
+            $"Remove store {id}",
+            [
+                $"PD moves the {Format.Count(store.Regions, "replica")} of this store ({Format.Bytes(store.RegionsSize)}) to other stores.",
+                "You can cancel until the last one has left. After that, the store can never return with its data directory.",
+            ],
+            async () =>
+            {
+                await visit.Admin.RemoveStoreAsync(id);
+                return "PD has begun to move the replicas away.";
+            })
+        {
+            IsDestructive = true,
+            Warnings = others >= replicas ? []
+                : [$"Regions need {replicas} replicas, but only {Format.Count(others, "other store")} can take them. Add a store first."],
+        });
+    }
+
+    public static Task<Change> CancelRemovalAsync(Visit visit)
+    {
+        var (id, _) = Find(visit);
+        return Task.FromResult(new Change($"Keep store {id}", ["The removal ends, and PD gives the store replicas again."], async () =>
+        {
+            await visit.Admin.CancelStoreRemovalAsync(id);
+            return "The store stays.";
+        }));
+    }
+
+    /// <exception cref="RefusalException">PD is away, or the parameter names no store.</exception>
+    public static (ulong Id, StoreStatus Status) Find(Visit visit)
+    {
+        var id = visit.Query.Number("store") ?? throw Query.Missing("store");
+        visit.RequirePd("This action");
+        var status = visit.Report.Stores.FirstOrDefault(store => store.Store.Id == id);
+        return (id, status ?? throw RefusalException.NotFound($"There is no store {id}."));
+    }
+}

@@ -1,0 +1,160 @@
+// Keeps a page up to date, and shows actions in a dialog. The server renders all markup; this script only moves it into place.
+'use strict';
+
+const REQUEST_TIMEOUT_MS = 30_000;
+const prefersDark = matchMedia('(prefers-color-scheme: dark)');
+
+function applyTheme() {
+  document.documentElement.dataset.bsTheme = localStorage.getItem('theme') ?? (prefersDark.matches ? 'dark' : 'light');
+  document.dispatchEvent(new Event('console:theme'));
+}
+
+// This runs before the body is parsed, so that a dark page is never light for a moment.
+applyTheme();
+prefersDark.addEventListener('change', applyTheme);
+
+async function fetchPage(url, options = {}) {
+  const response = await fetch(url, {
+    ...options,
+    headers: { Accept: 'text/html', ...options.headers },
+    signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+  });
+  const text = await response.text();
+  if (!response.headers.get('Content-Type')?.startsWith('text/html'))
+    throw new Error(text || `status ${response.status}`);
+  return { ok: response.ok, page: new DOMParser().parseFromString(text, 'text/html') };
+}
+
+// Makes a node look like another one. Elements are kept where possible, so that focus, scrolling and animations go on.
+function morph(node, wanted) {
+  if (node.nodeType !== Node.ELEMENT_NODE) {
+    if (node.nodeValue !== wanted.nodeValue)
+      node.nodeValue = wanted.nodeValue;
+    return;
+  }
+  // A form holds what the user is typing, and a chart what the chart library has drawn.
+  if (node.tagName === 'FORM')
+    return;
+  if (node.dataset.chart) {
+    node.dataset.chart = wanted.dataset.chart;
+    return;
+  }
+  for (const { name } of [...node.attributes])
+    if (!wanted.hasAttribute(name))
+      node.removeAttribute(name);
+  for (const { name, value } of wanted.attributes)
+    if (node.getAttribute(name) !== value)
+      node.setAttribute(name, value);
+
+  let next = node.firstChild;
+  for (const child of [...wanted.childNodes]) {
+    let match = next;
+    while (match && identity(match) !== identity(child))
+      match = child.nodeType === Node.ELEMENT_NODE ? match.nextSibling : null;
+    if (!match) {
+      node.insertBefore(child, next);
+      continue;
+    }
+    removeUntil(next, match);
+    next = match.nextSibling;
+    morph(match, child);
+  }
+  removeUntil(next, null);
+}
+
+function identity(node) {
+  return `${node.nodeName} ${node.id} ${node.dataset?.chart !== undefined} ${node.classList?.contains('alert')}`;
+}
+
+function removeUntil(first, end) {
+  while (first !== end) {
+    const next = first.nextSibling;
+    first.remove();
+    first = next;
+  }
+}
+
+let updatedAt = new Date();
+
+async function refresh() {
+  const notice = document.getElementById('offline');
+  try {
+    const { ok, page } = await fetchPage(location.href, { headers: { 'X-Refresh': '1' } });
+    if (!ok)
+      throw new Error(page.querySelector('#page [role=alert]').textContent);
+    // After an error page or an upgrade, the page needs other scripts.
+    if (page.head.innerHTML !== document.head.innerHTML)
+      return location.reload();
+    for (const part of document.querySelectorAll('[data-live]'))
+      morph(part, page.getElementById(part.id));
+    document.dispatchEvent(new Event('console:update'));
+    updatedAt = new Date();
+    notice.hidden = true;
+  } catch (error) {
+    const reason = error.name === 'Error' ? error.message : 'This node does not answer. Every other node serves the console, too.';
+    const text = `${reason} The page is as it was at ${updatedAt.toISOString().slice(11, 19)} UTC.`;
+    if (notice.textContent !== text)
+      notice.textContent = text;
+    notice.hidden = document.querySelector('#page [role=alert]') !== null;
+  }
+  document.body.classList.toggle('stale', !notice.hidden);
+}
+
+async function refreshForEver() {
+  for (let seconds; (seconds = Number(document.getElementById('page').dataset.refresh)) > 0;) {
+    await new Promise(resolve => setTimeout(resolve, seconds * 1000));
+    const isPaused = document.getElementById('pause').ariaPressed === 'true';
+    // A refresh would take a selection away while the user copies it.
+    if (!isPaused && !document.hidden && getSelection().isCollapsed)
+      await refresh();
+  }
+}
+
+async function showInDialog(url, method) {
+  const dialog = document.getElementById('dialog');
+  dialog.querySelector('button')?.setAttribute('disabled', '');
+  try {
+    dialog.replaceChildren((await fetchPage(url, { method })).page.querySelector('[data-dialog-content]'));
+  } catch (error) {
+    const message = Object.assign(document.createElement('p'), { id: 'dialog-title', className: 'card confirmation' });
+    const doubt = method === 'POST' ? ' The action may or may not have happened: look at the events.' : '';
+    message.textContent = `${error.name === 'Error' ? error.message : 'This node does not answer.'}${doubt} Press Escape to close.`;
+    dialog.replaceChildren(message);
+  }
+  if (!dialog.open)
+    dialog.showModal();
+  dialog.querySelector('[data-close]')?.focus();
+  if (method === 'POST')
+    await refresh();
+}
+
+document.addEventListener('click', event => {
+  const link = event.target.closest('a');
+  if (link?.matches('dialog [data-close]')) {
+    event.preventDefault();
+    link.closest('dialog').close();
+  } else if (link?.matches('[data-dialog]')) {
+    event.preventDefault();
+    showInDialog(link.href, 'GET');
+  }
+});
+
+document.addEventListener('submit', event => {
+  const form = event.target;
+  if (!form.matches('[data-dialog]'))
+    return;
+  event.preventDefault();
+  const isPost = form.method === 'post';
+  showInDialog(isPost ? form.action : `${form.action}?${new URLSearchParams(new FormData(form))}`, isPost ? 'POST' : 'GET');
+});
+
+document.addEventListener('DOMContentLoaded', () => {
+  const pause = document.getElementById('pause');
+  pause.hidden = document.getElementById('page').dataset.refresh === '0';
+  pause.addEventListener('click', () => (pause.ariaPressed = String(pause.ariaPressed !== 'true')));
+  document.getElementById('theme').addEventListener('click', () => {
+    localStorage.setItem('theme', document.documentElement.dataset.bsTheme === 'dark' ? 'light' : 'dark');
+    applyTheme();
+  });
+  refreshForEver();
+});

@@ -1,0 +1,28 @@
+using TiKvActors.Client;
+
+namespace TiKvActors.WebConsole.Cluster;
+
+/// <summary>What the console needs from the node that serves it. The delegates may be called on any thread.</summary>
+public sealed record ConsoleOptions
+{
+    /// <summary>Returns the options of a client that reaches this node; null if the node has no ports for clients.</summary>
+    public required Func<TikvClientOptions?> Client { get; init; }
+
+    /// <summary>Logs an action, and adds it to the node's events.</summary>
+    public required Action<string> RecordAction { get; init; }
+
+    /// <summary>Logs an error that is a bug of the console.</summary>
+    public required Action<Exception> ReportBug { get; init; }
+
+    /// <summary>Replaces the calls that a message of the cluster recommends by commands.</summary>
+    public Func<string, string> Reword { get; init; } = message => message;
+
+    /// <summary>Whether actions may change the cluster, apart from its keys.</summary>
+    public bool AllowsChanges { get; init; }
+
+    /// <summary>Whether values may be read.</summary>
+    public bool ReadsData { get; init; } = true;
+
+    /// <summary>Whether keys may be written and deleted.</summary>
+    public bool WritesData { get; init; }
+}

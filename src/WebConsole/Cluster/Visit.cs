@@ -1,0 +1,123 @@
+using Microsoft.AspNetCore.Http;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Cluster;
+
+/// <summary>
+/// One HTTP request's way to the cluster. It has clients of its own, so an idle console holds no connection, and always uses the node's
+/// current certificate. Not thread-safe.
+/// </summary>
+public sealed class Visit : IAsyncDisposable
+{
+    private const int ScanPagePairs = 16;
+
+    private readonly Dictionary<string, TikvClient> _clients = [];
+    private readonly ClusterCache _cache;
+    private readonly TimeSpan _timeout;
+
+    /// <param name="timeout">The time limit of each call.</param>
+    internal Visit(HttpContext http, Query query, ConsoleOptions options, ClusterCache cache, TimeSpan timeout) =>
+        (Http, Query, Options, _cache, _timeout) = (http, query, options, cache, timeout);
+
+    internal HttpContext Http { get; }
+
+    internal Query Query { get; }
+
+    internal ConsoleOptions Options { get; }
+
+    internal CancellationToken Cancellation => Http.RequestAborted;
+
+    /// <summary>Whether console.js is reading a page again that the user already has open.</summary>
+    internal bool IsRefresh => Http.Request.Headers.ContainsKey("X-Refresh");
+
+    internal AdminApi Admin => Client().Admin;
+
+    /// <summary>The report that <see cref="ReadReportAsync"/> has read; empty before that.</summary>
+    internal ClusterReport Report { get; private set; } = new();
+
+    /// <summary>The report of an earlier visit; null if there was none.</summary>
+    internal ClusterReport? EarlierReport => _cache.Report;
+
+    internal KeyNames Keys => _cache.Keys;
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (var client in _clients.Values)
+            await client.DisposeAsync();
+    }
+
+    /// <summary>Returns this page's URL with some parameters changed.</summary>
+    internal string UrlWith(params (string Name, object? Value)[] changes) => Query.With(Http.Request.Path, changes);
+
+    /// <exception cref="RefusalException">The node has no ports for clients.</exception>
+    internal TikvClient Client(string? keyspace = null)
+    {
+        if (_clients.TryGetValue(keyspace ?? "", out var client))
+            return client;
+        var options = Options.Client() ?? throw new RefusalException(
+            "The console needs this node's ports for clients, which are not open (tikv.grpc.enabled).",
+            StatusCodes.Status503ServiceUnavailable);
+        return _clients[keyspace ?? ""] = new TikvClient(
+            options with { Keyspace = keyspace, CallTimeout = _timeout, ConnectTimeout = _timeout, ScanPagePairs = ScanPagePairs });
+    }
+
+    /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD answers.</summary>
+    /// <exception cref="TikvException">This node does not answer.</exception>
+    internal async Task ReadReportAsync(NodeReportRequest? parts = null)
+    {
+        _cache.Report = Report = await Client().Monitoring.GetReportAsync(parts, Cancellation);
+        if (Report.Identity is not { } identity)
+            return;
+        var keyspaces = identity.ApiVersion == Protocol.Kvrpcpb.APIVersion.V2
+            ? (await AskPdAsync(admin => admin.ListKeyspacesAsync(Cancellation))).Value : [];
+        if (keyspaces is not null)
+            _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);
+    }
+
+    /// <summary>Makes a call that needs PD, unless the report has already found PD away.</summary>
+    internal async Task<Answer<T>> AskPdAsync<T>(Func<AdminApi, Task<T>> call) where T : class
+    {
+        if (Report.PdError.Length > 0)
+            return new(null, "PD does not answer.");
+        try
+        {
+            return new(await call(Admin), null);
+        }
+        catch (TikvException e)
+        {
+            return new(null, Explain(e.Message));
+        }
+    }
+
+    /// <summary>Refuses the request if PD is away.</summary>
+    /// <param name="what">What the request is for, such as "Reading keys".</param>
+    internal void RequirePd(string what)
+    {
+        if (Report.PdError.Length > 0)
+            throw new RefusalException($"{what} needs PD, which does not answer.", StatusCodes.Status503ServiceUnavailable);
+    }
+
+    /// <summary>Reads the report for a page that shows values.</summary>
+    /// <exception cref="RefusalException">The console may not read data, or PD is away.</exception>
+    internal async Task BeginReadingDataAsync()
+    {
+        if (!Options.ReadsData)
+            throw new RefusalException("This node shows no data (tikv.management.data = off).", StatusCodes.Status403Forbidden);
+        await ReadReportAsync();
+        RequirePd("Reading keys");
+    }
+
+    /// <returns>The regions. With an error, the value is the last list that PD gave, if there is one.</returns>
+    internal async Task<Answer<RegionList>> ListRegionsAsync()
+    {
+        if (_cache.Regions is { IsFresh: true } fresh)
+            return new(fresh, null);
+        var answer = await AskPdAsync(admin => RegionList.ReadAsync(admin, Cancellation));
+        return answer with { Value = _cache.Regions = answer.Value ?? _cache.Regions };
+    }
+
+    /// <summary>Makes a sentence for the console's user of a message from the cluster.</summary>
+    internal string Explain(string message) => Format.Sentence(Options.Reword(message));
+}

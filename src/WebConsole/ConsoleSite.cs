@@ -1,0 +1,163 @@
+using Microsoft.AspNetCore.Components;
+using Microsoft.AspNetCore.Components.Web;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging.Abstractions;
+using TiKvActors.Client;
+using TiKvActors.WebConsole.Actions;
+using TiKvActors.WebConsole.Cluster;
+using TiKvActors.WebConsole.Pages;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole;
+
+/// <summary>Answers the HTTP requests of the management console. The caller checks their Host and Origin. Thread-safe.</summary>
+public sealed class ConsoleSite(ConsoleOptions options)
+{
+    /// <summary>No script but the console's own can run, even if a key or value were to get into a page as markup.</summary>
+    private const string ContentPolicy =
+        "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; form-action 'self'; "
+        + "frame-ancestors 'none'";
+
+    private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _actionTimeout = TimeSpan.FromSeconds(10);
+
+    private static readonly Dictionary<string, Type> _pages = new()
+    {
+        ["/"] = typeof(OverviewPage),
+        ["/cluster"] = typeof(ClusterPage),
+        ["/stores"] = typeof(StoresPage),
+        ["/regions"] = typeof(RegionsPage),
+        ["/region"] = typeof(RegionPage),
+        ["/heat"] = typeof(HeatPage),
+        ["/transactions"] = typeof(TransactionsPage),
+        ["/data"] = typeof(DataPage),
+        ["/key"] = typeof(KeyPage),
+        ["/events"] = typeof(EventsPage),
+        ["/settings"] = typeof(SettingsPage),
+    };
+
+    private readonly ClusterCache _cache = new();
+
+    public async Task HandleAsync(HttpContext http)
+    {
+        var headers = http.Response.Headers;
+        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (ContentPolicy, "nosniff", "no-store");
+        try
+        {
+            await RouteAsync(http);
+        }
+        catch (Exception e) when (!http.RequestAborted.IsCancellationRequested && !http.Response.HasStarted)
+        {
+            await FailAsync(http, e);
+        }
+    }
+
+    private async Task RouteAsync(HttpContext http)
+    {
+        var path = http.Request.Path.Value ?? "/";
+        if (path.StartsWith(Assets.Prefix, StringComparison.Ordinal))
+        {
+            RequireMethod(http, HttpMethods.Get);
+            await Assets.ServeAsync(http, path[Assets.Prefix.Length..]);
+        }
+        else if (path.StartsWith(ChangeCatalog.Prefix, StringComparison.Ordinal))
+        {
+            RequireMethod(http, HttpMethods.Get, HttpMethods.Post);
+            await ActAsync(http, path[ChangeCatalog.Prefix.Length..]);
+        }
+        else
+        {
+            var page = _pages.GetValueOrDefault(path) ?? throw RefusalException.NotFound($"There is no page {path}.");
+            RequireMethod(http, HttpMethods.Get);
+            await using var visit = NewVisit(http, _pageTimeout);
+            await RenderAsync(http, page, new() { [nameof(Visit)] = visit });
+        }
+    }
+
+    private async Task ActAsync(HttpContext http, string name)
+    {
+        if (http.Request is { ContentLength: > 0 } or { Headers.TransferEncoding.Count: > 0 })
+            throw new RefusalException("An action takes its parameters from the URL, and no body.");
+        await using var visit = NewVisit(http, _actionTimeout);
+        var change = await ChangeCatalog.PrepareAsync(name, visit);
+        var outcome = HttpMethods.IsPost(http.Request.Method) ? await ApplyAsync(change, http) : null;
+        await RenderAsync(http, typeof(ActionPage), new()
+        {
+            [nameof(Visit)] = visit,
+            [nameof(ActionPage.Change)] = change,
+            [nameof(ActionPage.Outcome)] = outcome,
+        });
+    }
+
+    /// <summary>Makes a change and records its outcome, even if the browser has gone meanwhile.</summary>
+    private async Task<string> ApplyAsync(Change change, HttpContext http)
+    {
+        var connection = http.Connection;
+        var user = connection.ClientCertificate is { } certificate
+            ? $"{certificate.Subject} at {connection.RemoteIpAddress}" : $"{connection.RemoteIpAddress}";
+        try
+        {
+            var outcome = await change.ApplyAsync();
+            options.RecordAction($"{change.Title}: requested by {user} in the console");
+            return outcome;
+        }
+        catch (TikvException e)
+        {
+            // The error's text may contain keys.
+            var outcome = e is UndeterminedException ? "its outcome is unknown" : "it has failed";
+            options.RecordAction($"{change.Title}: requested by {user} in the console, but {outcome}");
+            throw;
+        }
+    }
+
+    private Visit NewVisit(HttpContext http, TimeSpan timeout) => new(http, new Query(http.Request.Query), options, _cache, timeout);
+
+    private async Task FailAsync(HttpContext http, Exception failure)
+    {
+        http.Response.StatusCode = failure switch
+        {
+            RefusalException refusal => refusal.Status,
+            InvalidRequestException => StatusCodes.Status400BadRequest,
+            ServerErrorException or TxnRetryableException => StatusCodes.Status409Conflict,
+            TikvException => StatusCodes.Status503ServiceUnavailable,
+            _ => StatusCodes.Status500InternalServerError,
+        };
+        var reason = Format.Sentence(options.Reword(failure.Message));
+        if (failure is not (RefusalException or TikvException))
+        {
+            options.ReportBug(failure);
+            reason = "The console has failed. This is a bug, and the node's log has the details.";
+        }
+
+        if (http.Request.GetTypedHeaders().Accept.Any(type => type.MediaType == "text/html"))
+        {
+            await RenderAsync(http, typeof(ErrorPage), new()
+            {
+                [nameof(ErrorPage.Status)] = http.Response.StatusCode,
+                [nameof(ErrorPage.Reason)] = reason,
+            });
+        }
+        else
+        {
+            http.Response.ContentType = "text/plain; charset=utf-8";
+            await http.Response.WriteAsync(reason + "\n", http.RequestAborted);
+        }
+    }
+
+    private static void RequireMethod(HttpContext http, params string[] allowed)
+    {
+        if (allowed.Contains(http.Request.Method))
+            return;
+        http.Response.Headers.Allow = string.Join(", ", allowed);
+        throw new RefusalException($"Use {string.Join(" or ", allowed)} here.", StatusCodes.Status405MethodNotAllowed);
+    }
+
+    private static async Task RenderAsync(HttpContext http, Type page, Dictionary<string, object?> parameters)
+    {
+        await using var renderer = new HtmlRenderer(http.RequestServices, NullLoggerFactory.Instance);
+        var html = await renderer.Dispatcher.InvokeAsync(
+            async () => (await renderer.RenderComponentAsync(page, ParameterView.FromDictionary(parameters))).ToHtmlString());
+        http.Response.ContentType = "text/html; charset=utf-8";
+        await http.Response.WriteAsync(html, http.RequestAborted);
+    }
+}
