@@ -20,7 +20,7 @@ internal readonly record struct Endpoint(string Host, int Port)
         var endpoints = list.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
             .Select(text => Parse(text)).ToList();
         return endpoints.Count > 0
-            ? endpoints : throw new InvalidRequestException("no endpoint is given: name PD's addresses as HOST:PORT[,HOST:PORT…]");
+            ? endpoints : throw new InvalidRequestException($"no endpoint is given (\"{list}\"): name PD's addresses as HOST:PORT[,…]");
     }
 
     /// <param name="text">

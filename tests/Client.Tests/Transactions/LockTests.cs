@@ -497,6 +497,7 @@ public class LockTests
         _cluster.OnKv = (_, _, _, _) => Task.FromResult<IRegionResponse?>(new PessimisticRollbackResponse());
         _time.Run(() => client.DisposeAsync().AsTask());
         _cluster.OnKv = handler;
+        _cluster.KvRequests.Clear();
         _time.Pass(TimeSpan.FromMinutes(1));
         return transaction.StartTimestamp;
     }
