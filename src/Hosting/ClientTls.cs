@@ -1,4 +1,6 @@
+using System.Net.Security;
 using TiKvActors.Client;
+using TiKvActors.Client.Transport;
 using TiKvActors.Grpc.Web;
 
 namespace TiKvActors.Hosting;
@@ -17,4 +19,9 @@ internal static class ClientTls
         CertificateFile = server.CertificateFile,
         KeyFile = server.KeyFile,
     };
+
+    /// <summary>Reads a client's files, for a connection that is not a client's.</summary>
+    /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
+    public static SslClientAuthenticationOptions ForHttp(this TikvTlsOptions client) =>
+        new GrpcConnector(new TikvClientOptions { Tls = client }).NewTlsOptions();
 }

@@ -80,7 +80,8 @@ internal sealed class GrpcConnector : IDisposable
         return handler;
     }
 
-    private SslClientAuthenticationOptions NewTlsOptions()
+    /// <summary>Returns the TLS settings of a connection. They are valid until this connector is disposed of.</summary>
+    public SslClientAuthenticationOptions NewTlsOptions()
     {
         var options = new SslClientAuthenticationOptions();
         if (_authorities is not null)

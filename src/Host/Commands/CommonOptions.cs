@@ -21,10 +21,7 @@ internal sealed class CommonOptions
         Recursive = true,
     };
 
-    private readonly Option<FileInfo?> _cacert =
-        TlsFile("--cacert", "Certificates of the authorities that signed the nodes' certificates; turns on TLS");
-    private readonly Option<FileInfo?> _cert = TlsFile("--cert", "Client certificate, if the cluster requires one; needs --key");
-    private readonly Option<FileInfo?> _key = TlsFile("--key", "Private key of --cert");
+    private readonly TlsOptions _tls = new();
 
     private readonly Option<string?> _keyspace = new("--keyspace")
     {
@@ -60,9 +57,7 @@ internal sealed class CommonOptions
         command.Add(_endpoint);
         command.Add(_json);
         command.Add(_timeout);
-        command.Add(_cacert);
-        command.Add(_cert);
-        command.Add(_key);
+        _tls.AddTo(command);
     }
 
     /// <summary>Adds the options, and <c>--keyspace</c>, to a command that reads or writes keys.</summary>
@@ -112,23 +107,11 @@ internal sealed class CommonOptions
 
     public TimeSpan Timeout(ParseResult parsed) => TimeSpan.FromSeconds(parsed.GetValue(_timeout));
 
-    private static Option<FileInfo?> TlsFile(string name, string description) =>
-        new(name) { Description = $"{description} (PEM)", HelpName = "FILE", Recursive = true };
-
-    private TikvClientOptions Options(ParseResult parsed)
+    private TikvClientOptions Options(ParseResult parsed) => new()
     {
-        var (authority, certificate, key) = (parsed.GetValue(_cacert), parsed.GetValue(_cert), parsed.GetValue(_key));
-        return new TikvClientOptions
-        {
-            Keyspace = parsed.GetValue(_keyspace),
-            CallTimeout = Timeout(parsed),
-            ConnectTimeout = Timeout(parsed),
-            Tls = authority is null && certificate is null && key is null ? null : new TikvTlsOptions
-            {
-                AuthorityFile = authority?.FullName,
-                CertificateFile = certificate?.FullName,
-                KeyFile = key?.FullName,
-            },
-        };
-    }
+        Keyspace = parsed.GetValue(_keyspace),
+        CallTimeout = Timeout(parsed),
+        ConnectTimeout = Timeout(parsed),
+        Tls = _tls.Read(parsed),
+    };
 }

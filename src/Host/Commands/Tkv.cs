@@ -73,6 +73,7 @@ public static class Tkv
             RawCommand.Create(),
             TxnCommand.Create(),
             CtlCommand.Create(),
+            ConsoleCommand.Create(),
             BenchCommand.Create(),
             CompletionCommand.Create(),
             ScriptCommand.Create("pack", "Write the NuGet packages: ./tkv pack [--output DIR] [--version VERSION]"),

@@ -14,10 +14,13 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Host.Management;
 
-/// <summary>Serves a node's HTTP endpoints for supervisors, load balancers, metrics and administrators.</summary>
+/// <summary>Serves a node's management port: the console, and pages for supervisors, load balancers and Prometheus.</summary>
 internal sealed class ManagementServer : IAsyncDisposable
 {
     private const string Json = ConfigJson.ContentType;
+
+    /// <summary>The pages that programs call by any name of a service. They change nothing, and show no keys or settings.</summary>
+    private static readonly string[] _probes = ["/alive", "/ready", "/safe-to-stop", "/metrics"];
 
     private readonly WebApplication _web;
 
@@ -33,6 +36,7 @@ internal sealed class ManagementServer : IAsyncDisposable
             ? WebServer.WithTls(tls, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
+        Guard(web, host, settings);
         Map(web, host, settings);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
@@ -44,8 +48,18 @@ internal sealed class ManagementServer : IAsyncDisposable
         await _web.DisposeAsync();
     }
 
+    private static void Guard(WebApplication web, TikvHost host, ManagementSettings settings)
+    {
+        // With TLS, a browser checks the name against the certificate.
+        var guard = new BrowserGuard(
+            settings.Tls is null ? [.. settings.HostNames, Cluster.Get(host.System).SelfAddress.Host ?? "localhost"] : ["*"]);
+        web.Use((http, next) => _probes.Contains(http.Request.Path.Value) ? next(http) : guard.CheckAsync(http, next));
+    }
+
     private static void Map(WebApplication web, TikvHost host, ManagementSettings settings)
     {
+        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings));
+        web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         web.MapGet("/alive", () => Results.Text("alive\n"));
         web.MapGet("/ready", () => ReadyAsync(host));
         web.MapGet("/safe-to-stop", () => SafeToStopAsync(host));

@@ -6,18 +6,31 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;
 
+/// <summary>What the console may do with values.</summary>
+internal enum DataAccess
+{
+    Off,
+    Read,
+    Write,
+}
+
 /// <summary>The settings under <c>tikv.management</c>; reference.conf explains each.</summary>
 internal sealed record ManagementSettings(bool Enabled, string Host, int Port, bool AllowsChanges)
 {
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
 
+    public DataAccess Data { get; init; } = DataAccess.Read;
+
+    /// <summary>The names by which a browser may call the port; <c>*</c> stands for all.</summary>
+    public IReadOnlyList<string> HostNames { get; init; } = [];
+
     public string Url => $"{(Tls is null ? "http" : "https")}://{NetworkAddress.Join(Host, Port)}";
 
     public static Config Reference() =>
         ConfigurationFactory.FromResource("TiKvActors.Host.reference.conf", typeof(ManagementSettings).Assembly);
 
-    /// <exception cref="ConfigurationException">The port has no TLS although its host requires it.</exception>
+    /// <exception cref="ConfigurationException">The port has no TLS although its host requires it, or a value is unknown.</exception>
     public static ManagementSettings From(Config system)
     {
         var config = system.WithFallback(Reference()).GetConfig("tikv.management");
@@ -25,6 +38,14 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
             config.ReadBoolean("enabled"), config.GetString("host"), config.ReadInt("port"), config.ReadBoolean("allow-changes"))
         {
             Tls = TlsSettings.From(system),
+            Data = config.GetString("data") switch
+            {
+                "off" => DataAccess.Off,
+                "read" => DataAccess.Read,
+                "write" => DataAccess.Write,
+                var other => throw new ConfigurationException($"tikv.management.data = {other} is not allowed: use off, read or write"),
+            },
+            HostNames = [.. config.GetStringList("allowed-hosts"), config.GetString("host")],
         };
         if (settings is { Enabled: true, Tls: null })
             PortSecurity.CheckPlaintext(system, settings.Host, "the port for management (tikv.management)");

@@ -1,0 +1,35 @@
+using System.CommandLine;
+using TiKvActors.Client;
+
+namespace TiKvActors.Host.Commands;
+
+/// <summary>The options with which a command connects by TLS.</summary>
+internal sealed class TlsOptions
+{
+    private readonly Option<FileInfo?> _cacert =
+        PemFile("--cacert", "Certificates of the authorities that signed the nodes' certificates; turns on TLS");
+    private readonly Option<FileInfo?> _cert = PemFile("--cert", "Client certificate, if the cluster requires one; needs --key");
+    private readonly Option<FileInfo?> _key = PemFile("--key", "Private key of --cert");
+
+    public void AddTo(Command command)
+    {
+        command.Add(_cacert);
+        command.Add(_cert);
+        command.Add(_key);
+    }
+
+    /// <returns>Null if none of the options is given.</returns>
+    public TikvTlsOptions? Read(ParseResult parsed)
+    {
+        var (authority, certificate, key) = (parsed.GetValue(_cacert), parsed.GetValue(_cert), parsed.GetValue(_key));
+        return authority is null && certificate is null && key is null ? null : new TikvTlsOptions
+        {
+            AuthorityFile = authority?.FullName,
+            CertificateFile = certificate?.FullName,
+            KeyFile = key?.FullName,
+        };
+    }
+
+    private static Option<FileInfo?> PemFile(string name, string description) =>
+        new(name) { Description = $"{description} (PEM)", HelpName = "FILE", Recursive = true };
+}

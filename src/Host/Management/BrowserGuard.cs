@@ -1,0 +1,33 @@
+using System.Net;
+using Microsoft.AspNetCore.Http;
+
+namespace TiKvActors.Host.Management;
+
+/// <summary>
+/// Keeps other web sites from using a port through the browser of their visitor. A site can send a form to the port, which the Origin
+/// header gives away. Or it can point its own name at the port (DNS rebinding), which the Host header gives away. Immutable.
+/// </summary>
+/// <param name="names">The host names of the port, besides localhost; <c>*</c> stands for all. IP addresses are always allowed.</param>
+internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
+{
+    /// <summary>Answers a request with 403 if it may come from another site, and passes it on otherwise.</summary>
+    public Task CheckAsync(HttpContext http, RequestDelegate next) => WhyRefused(http.Request) is { } why
+        ? Results.Text(why + "\n", statusCode: StatusCodes.Status403Forbidden).ExecuteAsync(http)
+        : next(http);
+
+    private string? WhyRefused(HttpRequest request)
+    {
+        var host = request.Host.Host;
+        if (!IPAddress.TryParse(host, out _) && !names.Contains("*")
+            && !names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase))
+            return $"this port does not answer to the name \"{host}\": use its IP address, or add the name to tikv.management.allowed-hosts";
+        // The scheme is not compared, because a reverse proxy may have ended TLS.
+        var isForeign = request.Headers.Origin is { Count: > 0 } origin
+            && !(Uri.TryCreate(origin, UriKind.Absolute, out var site)
+                && site.Authority.Equals(request.Host.Value, StringComparison.OrdinalIgnoreCase));
+        // Another site may link to a page, but may not load it as a script or an image. Browsers send no Origin for those.
+        var isEmbedded = $"{request.Headers["Sec-Fetch-Site"]}" is "cross-site" or "same-site"
+            && !(HttpMethods.IsGet(request.Method) && request.Headers["Sec-Fetch-Dest"] == "document");
+        return isForeign || isEmbedded ? "requests from other web sites are refused" : null;
+    }
+}
