@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using TiKvActors.Tests.Shared;
@@ -40,10 +41,37 @@ public sealed class TlsTests : IDisposable
             Assert.False(await AnswersAsync(port + playground.PortOffset, null), $"port {port} answers anybody");
         }
 
+        await CheckConsoleProxyAsync(playground);
         using var plaintext = new Stranger();
         await Assert.ThrowsAsync<ActorNotFoundException>(
             () => plaintext.IdentifyAsync(playground.ActorAddress, "/user/tikv", TimeSpan.FromSeconds(3)));
         Assert.Equal(0, await playground.TerminateAsync());
+    }
+
+    /// <summary>Checks that <c>tkv console</c> lends its certificate to one browser, and to nobody else.</summary>
+    private async Task CheckConsoleProxyAsync(PlaygroundProcess playground)
+    {
+        var command = $"console 127.0.0.1:{8558 + playground.PortOffset} --no-browser";
+        Assert.Contains("If it uses TLS, give --cacert", (await RunAsync(command)).Output, StringComparison.Ordinal);
+        await using var proxy = new TkvProcess($"{command} {TlsArguments("client")}");
+        await Says(proxy, "forwarding to");
+        var url = new Uri(proxy.Output.Split('\n').Single(line => line.StartsWith("http://", StringComparison.Ordinal)));
+        using var browser = new HttpClient { BaseAddress = url };
+        using var other = new HttpClient { BaseAddress = url };
+        Assert.Equal(HttpStatusCode.Forbidden, (await other.GetAsync("/data")).StatusCode);
+        Assert.Contains("Overview", await browser.GetStringAsync(url), StringComparison.Ordinal);
+        Assert.Contains("world", await browser.GetStringAsync("/data"), StringComparison.Ordinal);
+        Assert.Equal(HttpStatusCode.Forbidden, (await other.GetAsync(url)).StatusCode);
+
+        foreach (var (origin, status) in new[] { ("attacker.example", HttpStatusCode.Forbidden), (url.Authority, HttpStatusCode.OK) })
+        {
+            using var action = new HttpRequestMessage(HttpMethod.Post, "/actions/pause-scheduler?scheduler=balance-leader");
+            action.Headers.Add("Origin", $"http://{origin}");
+            Assert.Equal(status, (await browser.SendAsync(action)).StatusCode);
+        }
+
+        Assert.Contains("requested by CN=client", await browser.GetStringAsync("/events?kind=action"), StringComparison.Ordinal);
+        Assert.Equal(0, await proxy.TerminateAsync());
     }
 
     /// <summary>Returns whether the port answers an HTTPS request with this client certificate.</summary>
@@ -120,12 +148,11 @@ public sealed class TlsTests : IDisposable
     }
 
     /// <param name="certificate">The command's client certificate; null for none.</param>
-    private Task<(int ExitCode, string Output)> TkvAsync(PlaygroundProcess playground, string arguments, string? certificate)
-    {
-        var own = certificate is null
-            ? "" : $"--cert \"{_directory.File(certificate + ".pem")}\" --key \"{_directory.File(certificate + ".key")}\"";
-        return RunAsync($"{arguments} --endpoint {playground.Endpoint} --cacert \"{_directory.File("ca.pem")}\" {own}");
-    }
+    private Task<(int ExitCode, string Output)> TkvAsync(PlaygroundProcess playground, string arguments, string? certificate) =>
+        RunAsync($"{arguments} --endpoint {playground.Endpoint} {TlsArguments(certificate)}");
+
+    private string TlsArguments(string? certificate) => $"--cacert \"{_directory.File("ca.pem")}\"" + (certificate is null
+        ? "" : $" --cert \"{_directory.File(certificate + ".pem")}\" --key \"{_directory.File(certificate + ".key")}\"");
 
     /// <summary>Runs the program as a separate process. Its output is what it writes to both streams.</summary>
     private static async Task<(int ExitCode, string Output)> RunAsync(string arguments)
