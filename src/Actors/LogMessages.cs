@@ -108,11 +108,12 @@ internal static class LogMessages
             + "(docs/operating/operations.md#replace-a-damaged-store): {Damage}",
         directory, damage);
 
-    public static void ReplicaDamaged(this ILoggingAdapter log, ulong regionId, ulong peerId, string damage) => log.Error(
+    public static void ReplicaDamaged(this ILoggingAdapter log, ulong regionId, ulong peerId, string damage) => log.RegionError(
         "TKA250 Region {RegionId}: peer {PeerId} is damaged and must be replaced: {Damage}", regionId, peerId, damage);
 
-    public static void PeerFailed(this ILoggingAdapter log, ulong regionId, ulong peerId, string problem, Exception cause) => log.Error(
-        cause, "TKA203 Region {RegionId}: peer {PeerId} stops because {Problem}: {Reason}", regionId, peerId, problem, cause.Message);
+    public static void PeerFailed(this ILoggingAdapter log, ulong regionId, ulong peerId, string problem, Exception cause) =>
+        log.RegionError(
+            cause, "TKA203 Region {RegionId}: peer {PeerId} stops because {Problem}: {Reason}", regionId, peerId, problem, cause.Message);
 
     public static void MessagesRefused(this ILoggingAdapter log, ulong storeId, string address, string reason) =>
         log.Warning("TKA301 Refusing messages from store {StoreId} at {Address}: {Reason}", storeId, address, reason);
@@ -121,7 +122,8 @@ internal static class LogMessages
         "TKA302 Dropped {MessageCount} Raft messages to store {StoreId} because too many were waiting to be sent", messageCount, storeId);
 
     public static void SnapshotPullFailed(this ILoggingAdapter log, ulong regionId, ulong storeId, string reason) =>
-        log.Warning("TKA304 Region {RegionId}: cannot receive a snapshot from store {StoreId} yet: {Reason}", regionId, storeId, reason);
+        log.RegionWarning(
+            "TKA304 Region {RegionId}: cannot receive a snapshot from store {StoreId} yet: {Reason}", regionId, storeId, reason);
 
     public static void NodeUnreachable(this ILoggingAdapter log, string address, string reason) =>
         log.Warning("TKA306 Cannot connect to {Address}: {Reason}", address, reason);

@@ -8,17 +8,17 @@ namespace TiKvActors.Actors;
 internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
 {
     public void BecameLeader(ulong regionId, ulong peerId, ulong term) =>
-        log.Info("TKA201 Region {RegionId}: peer {PeerId} became leader in term {Term}", regionId, peerId, term);
+        log.RegionInfo("TKA201 Region {RegionId}: peer {PeerId} became leader in term {Term}", regionId, peerId, term);
 
-    public void PeerStarted(ulong regionId, ulong peerId, ulong term, ulong appliedIndex, ulong lastIndex) => log.Debug(
+    public void PeerStarted(ulong regionId, ulong peerId, ulong term, ulong appliedIndex, ulong lastIndex) => log.RegionDebug(
         "TKA202 Region {RegionId}: peer {PeerId} started in term {Term}, with applied index {AppliedIndex} and last index {LastIndex}",
         regionId, peerId, term, appliedIndex, lastIndex);
 
-    public void ApplyFailed(ulong regionId, ulong peerId, ulong appliedIndex, Exception cause) => log.Error(
+    public void ApplyFailed(ulong regionId, ulong peerId, ulong appliedIndex, Exception cause) => log.RegionError(
         cause, "TKA204 Region {RegionId}: peer {PeerId} cannot apply the entries after index {AppliedIndex}: {Reason}",
         regionId, peerId, appliedIndex, cause.Message);
 
-    public void PeerRestarts(ulong regionId, ulong peerId, TimeSpan backoff) => log.Warning(
+    public void PeerRestarts(ulong regionId, ulong peerId, TimeSpan backoff) => log.RegionWarning(
         "TKA205 Region {RegionId}: peer {PeerId} restarts in {BackoffMilliseconds} ms", regionId, peerId, (long)backoff.TotalMilliseconds);
 
     public void RegionSplit(ulong regionId, ulong peerId, IReadOnlyCollection<ulong> regionIds) => log.Info(
@@ -38,26 +38,26 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
         regionId);
 
     public void PeerDestroyed(ulong regionId, ulong peerId) =>
-        log.Info("TKA207 Region {RegionId}: peer {PeerId} was removed from the region, and its data is deleted", regionId, peerId);
+        log.RegionInfo("TKA207 Region {RegionId}: peer {PeerId} was removed from the region, and its data is deleted", regionId, peerId);
 
-    public void PeerDamaged(ulong regionId, ulong peerId, string reason) => log.Error(
+    public void PeerDamaged(ulong regionId, ulong peerId, string reason) => log.RegionError(
         "TKA208 Region {RegionId}: peer {PeerId} is damaged and neither votes nor serves until it is replaced: {Reason}",
         regionId, peerId, reason);
 
-    public void SnapshotInstalling(ulong regionId, ulong peerId, ulong index, ulong term) => log.Info(
+    public void SnapshotInstalling(ulong regionId, ulong peerId, ulong index, ulong term) => log.RegionInfo(
         "TKA209 Region {RegionId}: peer {PeerId} is installing a snapshot at index {Index} of term {Term}", regionId, peerId, index, term);
 
     public void SnapshotInstalled(ulong regionId, ulong peerId, ulong index) =>
-        log.Info("TKA210 Region {RegionId}: peer {PeerId} installed the snapshot at index {Index}", regionId, peerId, index);
+        log.RegionInfo("TKA210 Region {RegionId}: peer {PeerId} installed the snapshot at index {Index}", regionId, peerId, index);
 
-    public void LogTruncationFailed(ulong regionId, ulong peerId, Exception cause) => log.Warning(
+    public void LogTruncationFailed(ulong regionId, ulong peerId, Exception cause) => log.RegionWarning(
         "TKA211 Region {RegionId}: peer {PeerId} could not truncate its Raft log and keeps the old entries for now: {Reason}",
         regionId, peerId, cause.Message);
 
     public void SplitRefused(ulong regionId, string reason) =>
         log.Warning("TKA212 Region {RegionId}: PD refused to split the region: {Reason}", regionId, reason);
 
-    public void PeerGivesUp(ulong regionId, ulong peerId) => log.Info(
+    public void PeerGivesUp(ulong regionId, ulong peerId) => log.RegionInfo(
         "TKA213 Region {RegionId}: peer {PeerId} stops because it never received data and hears from no leader", regionId, peerId);
 
     public void RaftDecided(ulong regionId, ulong peerId, RaftEvent decision)
@@ -68,39 +68,39 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
         switch (kind)
         {
             case RaftEventKind.VoteRefused:
-                log.Debug(
+                log.RegionDebug(
                     "TKA214 Region {RegionId}: peer {PeerId} refused {MessageType} of term {MessageTerm} from peer {OtherPeerId}: {Reason}",
                     regionId, peerId, message?.MsgType, message?.Term, otherPeerId, reason);
                 break;
             case RaftEventKind.MessageIgnored:
-                log.Debug(
+                log.RegionDebug(
                     "TKA215 Region {RegionId}: peer {PeerId} in term {Term} ignored {MessageType} of term {MessageTerm} "
                         + "from peer {OtherPeerId}",
                     regionId, peerId, state.Term, message?.MsgType, message?.Term, otherPeerId);
                 break;
             case RaftEventKind.CampaignRefused:
-                log.Debug("TKA216 Region {RegionId}: peer {PeerId} did not campaign in term {Term}: {Reason}",
+                log.RegionDebug("TKA216 Region {RegionId}: peer {PeerId} did not campaign in term {Term}: {Reason}",
                     regionId, peerId, state.Term, reason);
                 break;
             case RaftEventKind.AppendRejected:
-                log.Debug(
+                log.RegionDebug(
                     "TKA217 Region {RegionId}: peer {PeerId} rejected entries from peer {OtherPeerId} "
                         + "that follow entry {Index} of term {EntryTerm}: {Reason}",
                     regionId, peerId, otherPeerId, message?.Index, message?.LogTerm, reason);
                 break;
             case RaftEventKind.SteppedDown when message is not null:
-                log.Debug(
+                log.RegionDebug(
                     "TKA218 Region {RegionId}: peer {PeerId} stepped down as {Role} of term {Term} "
                         + "after a message from peer {OtherPeerId}: {Reason}",
                     regionId, peerId, state.Role, state.Term, otherPeerId, reason);
                 break;
             case RaftEventKind.SteppedDown:
-                log.Debug(
+                log.RegionDebug(
                     "TKA218 Region {RegionId}: peer {PeerId} stepped down as {Role} of term {Term}: {Reason}",
                     regionId, peerId, state.Role, state.Term, reason);
                 break;
             case RaftEventKind.TransferGivenUp:
-                log.Debug(
+                log.RegionDebug(
                     "TKA219 Region {RegionId}: peer {PeerId} gave up the leader transfer to peer {OtherPeerId} in term {Term}: {Reason}",
                     regionId, peerId, otherPeerId, state.Term, reason);
                 break;
@@ -115,16 +115,16 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
         log.Info("TKA221 Region {RegionId}: the region was not split and may be split later: {Reason}", regionId, reason);
 
     public void SnapshotReady(ulong regionId, ulong storeId, ulong index) =>
-        log.Info("TKA303 Region {RegionId}: a snapshot at index {Index} is ready for store {StoreId}", regionId, index, storeId);
+        log.RegionInfo("TKA303 Region {RegionId}: a snapshot at index {Index} is ready for store {StoreId}", regionId, index, storeId);
 
     public void SnapshotSourceFailed(ulong regionId, string reason) =>
-        log.Warning("TKA305 Region {RegionId}: cannot provide a snapshot yet: {Reason}", regionId, reason);
+        log.RegionWarning("TKA305 Region {RegionId}: cannot provide a snapshot yet: {Reason}", regionId, reason);
 
     public void PdStepFailed(ulong regionId, string step, string reason) =>
         log.Debug("TKA412 Region {RegionId}: PD's request to {Step} failed: {Reason}", regionId, step, reason);
 
     public void ReadFailed(ulong regionId, string request, Exception cause) =>
-        log.Error(cause, "TKA501 Region {RegionId}: {Request} failed: {Reason}", regionId, request, cause.Message);
+        log.RegionError(cause, "TKA501 Region {RegionId}: {Request} failed: {Reason}", regionId, request, cause.Message);
 
     public void ResponseTooLarge(string response, int bytes, int maxBytes) => log.Warning(
         "TKA502 Sending an error instead of a {Response} of {Bytes} bytes: "

@@ -30,6 +30,9 @@ public static class MetaRegion
     /// <summary>The exclusive end of all rows.</summary>
     public static byte[] End => [byte.MaxValue];
 
+    /// <summary>Returns how a message names a region: "region 7", or "the meta group".</summary>
+    public static string Describe(ulong regionId) => regionId == Id ? "the meta group" : $"region {regionId}";
+
     public static byte[] Head(string persistenceId) => Named(HeadPrefix, persistenceId, 0);
 
     public static byte[] Event(string persistenceId, long sequenceNr) => Numbered(EventPrefix, persistenceId, sequenceNr);

@@ -255,16 +255,16 @@ internal sealed partial class Peer
     {
         var metadata = ready.Snapshot!.Metadata;
         Invariant.Check(_pulling is not null && _pulling.Message.Snapshot.Metadata.Index == metadata.Index,
-            $"region {Region.Id}, peer {Self.Id}: the snapshot to install is at {metadata.Index}, "
+            $"{RegionName}, peer {Self.Id}: the snapshot to install is at {metadata.Index}, "
                 + $"but the staged snapshot is at {_pulling?.Message.Snapshot.Metadata.Index ?? 0}");
         var pulled = _pulling!;
         var region = RaftSnapshotData.Parser.ParseFrom(ready.Snapshot.Data).Region;
         Invariant.Check(
             !IsInitialized || !region.MergeIsUnsettled || region.MergeIndex <= AppliedIndex,
-            $"region {Region.Id}, peer {Self.Id}: the snapshot at {metadata.Index} would skip the merge at {region.MergeIndex}, "
+            $"{RegionName}, peer {Self.Id}: the snapshot at {metadata.Index} would skip the merge at {region.MergeIndex}, "
                 + $"and only {AppliedIndex} is applied");
         State = PeerState.Applying;
-        FailAll($"peer {Self.Id} of region {Region.Id} installs a snapshot, so it cannot confirm the write");
+        FailAll($"peer {Self.Id} of {RegionName} installs a snapshot, so it cannot confirm the write");
         var record = new ApplyingSnapshot
         {
             HardState = ready.HardState,
@@ -282,7 +282,7 @@ internal sealed partial class Peer
         var ready = _persisting;
         Invariant.Check(
             ready?.Snapshot is not null,
-            $"region {Region.Id}, peer {Self.Id}: a snapshot was installed, but no installation was requested");
+            $"{RegionName}, peer {Self.Id}: a snapshot was installed, but no installation was requested");
         Region = region;
         Merge.OnSnapshotInstalled();
         _compactedIndex = ready.Snapshot.Metadata.Index;

@@ -209,10 +209,10 @@ internal sealed partial class Peer
     private Error? CheckLoad(int bytes)
     {
         if (PendingWrites >= _config.MaxPendingRequests)
-            return Busy($"region {Region.Id} already has {PendingWrites} waiting writes");
+            return Busy($"{RegionName} already has {PendingWrites} waiting writes");
         // An empty queue accepts a write of any allowed size.
         if (PendingWrites > 0 && PendingWriteBytes + bytes > _config.MaxPendingBytes)
-            return Busy($"region {Region.Id} already has {PendingWriteBytes} bytes of waiting writes");
+            return Busy($"{RegionName} already has {PendingWriteBytes} bytes of waiting writes");
         return null;
     }
 
@@ -352,7 +352,7 @@ internal sealed partial class Peer
         {
             _proposals.RemoveLast();
             var error = RegionErrors.UndeterminedResult(
-                $"entry {last.Value.Index} of term {last.Value.Term} in region {Region.Id} is no longer in the log of peer {Self.Id}");
+                $"entry {last.Value.Index} of term {last.Value.Term} in {RegionName} is no longer in the log of peer {Self.Id}");
             Settle(last.Value, error);
         }
     }
@@ -363,13 +363,13 @@ internal sealed partial class Peer
     private Error ErrorOf(Refusal refusal, long bytes) => refusal switch
     {
         Refusal.NoLeader or Refusal.NotLeader => NotLeader(),
-        Refusal.TooMuchInFlight => Busy($"region {Region.Id} has too many bytes of proposals that are not applied yet"),
+        Refusal.TooMuchInFlight => Busy($"{RegionName} has too many bytes of proposals that are not applied yet"),
         Refusal.Transferring => RegionErrors.LeaderTransferring(Region.Id),
-        Refusal.InvalidTarget => RegionErrors.Other($"only another voter that responds can take over the leadership of region {Region.Id}"),
-        Refusal.ConfChangePending => Busy($"an earlier membership change of region {Region.Id} is not finished"),
+        Refusal.InvalidTarget => RegionErrors.Other($"only another voter that responds can take over the leadership of {RegionName}"),
+        Refusal.ConfChangePending => Busy($"an earlier membership change of {RegionName} is not finished"),
         Refusal.EntryTooLarge => RegionErrors.RaftEntryTooLarge(Region.Id, (ulong)bytes, (ulong)_config.MaxEntryBytes),
         Refusal.StaleTerm => RegionErrors.StaleCommand($"the term has changed to {_raft.Term} since the command was computed"),
-        _ => RegionErrors.Other($"region {Region.Id} refused the proposal: {refusal}"),
+        _ => RegionErrors.Other($"{RegionName} refused the proposal: {refusal}"),
     };
 
     // ---- answers
@@ -420,7 +420,7 @@ internal sealed partial class Peer
 
     private Error Overwritten(Proposal proposal) =>
         RegionErrors.StaleCommand(
-            $"entry {proposal.Index} of term {proposal.Term} in region {Region.Id} was overwritten by another leader");
+            $"entry {proposal.Index} of term {proposal.Term} in {RegionName} was overwritten by another leader");
 
     private void Settle(Proposal proposal, Error? error, object? result = null)
     {
@@ -494,7 +494,7 @@ internal sealed partial class Peer
         }
 
         if (++_ticksSinceStepDown >= _config.UndeterminedAfterTicks)
-            FailProposals($"peer {Self.Id} of region {Region.Id} lost its leadership before it could confirm the write");
+            FailProposals($"peer {Self.Id} of {RegionName} lost its leadership before it could confirm the write");
     }
 
     private void FailProposals(string why)

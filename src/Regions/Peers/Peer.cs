@@ -8,6 +8,7 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
+using TiKvActors.Storage;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -62,7 +63,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             config.Raft with
             {
                 Id = initial.Self.Id,
-                Name = $"region {initial.Region.Id}, peer {initial.Self.Id}",
+                Name = $"{MetaRegion.Describe(initial.Region.Id)}, peer {initial.Self.Id}",
                 OnEvent = onRaftEvent,
             },
             new RaftInitialState
@@ -94,6 +95,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     public TxnScheduler Scheduler { get; }
 
     public Region Region { get; private set; }
+
+    private string RegionName => MetaRegion.Describe(Region.Id);
 
     public MetaPeer Self { get; private set; }
 
@@ -274,7 +277,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     {
         Invariant.Check(
             _persisting is null,
-            $"region {Region.Id}, peer {Self.Id}: Ready {ready.Number} asks for a write "
+            $"{RegionName}, peer {Self.Id}: Ready {ready.Number} asks for a write "
                 + $"while the write of Ready {_persisting?.Number} is in flight");
         _persisting = ready;
         if (ready.Snapshot is not null)
@@ -291,7 +294,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         var ready = _persisting;
         Invariant.Check(
             ready is { Snapshot: null },
-            $"region {Region.Id}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight");
+            $"{RegionName}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight");
         _segments.Append(ready.Entries, sequenceNr);
         FinishPersist(ready, sequenceNr, now);
     }
@@ -344,7 +347,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     {
         Invariant.Check(
             appliedIndex > AppliedIndex,
-            $"region {Region.Id}, peer {Self.Id}: the applied index must increase, but changed from {AppliedIndex} to {appliedIndex}");
+            $"{RegionName}, peer {Self.Id}: the applied index must increase, but changed from {AppliedIndex} to {appliedIndex}");
         // The writes in the open batch were accepted under the old epoch, so they must be proposed with it.
         if (effects.Count > 0)
             ProposeOpenBatch();
@@ -418,7 +421,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         }
 
         throw new InvariantViolationException(
-            $"region {Region.Id}, peer {Self.Id}: entry {index} was applied, but never handed out for that");
+            $"{RegionName}, peer {Self.Id}: entry {index} was applied, but never handed out for that");
     }
 
     /// <summary>Notes that the region was merged into another one on this store, which has taken over the rows.</summary>
@@ -431,7 +434,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         State = PeerState.Tombstone;
         Hibernation.OnTombstone();
         Out.Destroy = true;
-        FailAll($"peer {Self.Id} of region {Region.Id} was removed before it could confirm the write");
+        FailAll($"peer {Self.Id} of {RegionName} was removed before it could confirm the write");
     }
 
     // ---- what the components need

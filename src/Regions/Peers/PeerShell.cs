@@ -181,7 +181,7 @@ internal sealed partial class PeerShell
         };
     }
 
-    private string Name => $"region {_start.RegionId}, peer {_start.Self.Id}";
+    private string Name => $"{MetaRegion.Describe(_start.RegionId)}, peer {_start.Self.Id}";
 
     private bool Running(object message)
     {

@@ -83,8 +83,7 @@ internal sealed class ReplicaSurvey
     private static string? Name(IEnumerable<Surveyed> regions) => regions.Select(r => r.Region.Id).ToList() switch
     {
         [] => null,
-        [MetaRegion.Id] => "the meta group",
-        [var id] => $"region {id}",
+        [var id] => MetaRegion.Describe(id),
         var ids => $"{ids.Count} regions ({string.Join(", ", ids.Take(MaxNamed))}{(ids.Count > MaxNamed ? ", ..." : "")})",
     };
 }
