@@ -53,8 +53,8 @@ internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) :
     {
         if (!Memory.IsMetered || response is IRegionResponse { RegionError: not null })
             Release();
-        // The sender of an Ask holds on to its response. An answered request lives as long as the others of its batch, so it must let go
-        // of the sender: otherwise the response would stay on the heap after its memory was released.
+        // Forget the sender. The sender of an Ask keeps a reference to the response, and this responder lives until all requests of its
+        // batch are done. The response would otherwise stay on the heap although its memory no longer counts against the quota.
         Interlocked.Exchange(ref _sender, ActorRefs.Nobody).Tell(response);
     }
 }

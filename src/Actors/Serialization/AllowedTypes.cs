@@ -76,8 +76,8 @@ internal sealed class AllowedTypes
     public static bool IsOwn(Type type) => !type.HasElementType && !_libraries.Contains(type.Namespace?.Split('.')[0] ?? "");
 
     /// <summary>
-    /// Returns the list as which a sequence of another class is sent; null if there is none. A field of type IReadOnlyList often holds a
-    /// class that nobody can name, such as that of a collection expression.
+    /// Returns the <see cref="List{T}"/> type to send in place of a sequence whose own class is not allowed; null if no such type fits. For
+    /// example, a collection expression in a field of type IReadOnlyList has a compiler-generated class, which an application can't list.
     /// </summary>
     public Type? ListFor(Type sequence) => sequence.GetInterfaces()
         .Where(i => i.IsGenericType && i.GetGenericTypeDefinition() == typeof(IEnumerable<>))

@@ -88,7 +88,7 @@ internal sealed class HyperionCodec
         serializer.WriteValue(stream, value, session);
     }
 
-    /// <summary>An actor reference on the wire. The path is empty for <see cref="ActorRefs.Nobody"/>.</summary>
+    /// <summary>The path that is sent in place of an actor reference. An empty path means <see cref="ActorRefs.Nobody"/>.</summary>
     private sealed record ActorRefPath(string Path)
     {
         public static ActorRefPath Of(IActorRef actor) =>

@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Counts the bytes that one gRPC call, or the gateway, has reserved from a <see cref="MemoryQuota"/>. Disposing the account returns them
-/// to the quota, so a call that ends early leaves nothing reserved. Thread-safe.
+/// Tracks how much of a <see cref="MemoryQuota"/> one user has reserved. The user is a gRPC call or the gateway. Disposing of the account
+/// releases whatever is still reserved, so a call that ends early doesn't use up the quota. Thread-safe.
 /// </summary>
 public sealed class MemoryAccount(MemoryQuota quota) : IDisposable
 {
