@@ -106,7 +106,8 @@ public sealed class GrpcNode : IAsyncDisposable
     internal async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
     {
         var actors = new NodeActors(_system);
-        string[] own = actors.Node.KeepsData ? [PdAddress] : [];
+        // A certificate names the host that clients use, which may not be the one on which the port listens.
+        string[] own = !actors.Node.KeepsData ? [] : _settings.Common.Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
         var waiting = Stopwatch.StartNew();
         while (true)
         {
@@ -117,7 +118,7 @@ public sealed class GrpcNode : IAsyncDisposable
             }
             catch (RpcException) when (own.Length > 0 || waiting.Elapsed > timeout)
             {
-                return own;
+                return [.. own.Distinct()];
             }
             catch (RpcException)
             {

@@ -15,7 +15,8 @@ namespace TiKvActors.Hosting;
 /// </summary>
 internal static class AttachedNode
 {
-    public const string SecondNode = "the application already has a node: call only one of AddTiKvActors, WithTikv and WithTikvMembership";
+    public const string SecondNode =
+        "the application already has a node: call only one of AddTiKvActors, WithTikv and WithTikvMembership, and only once";
 
     /// <exception cref="InvalidOperationException">The application has no node.</exception>
     public static TikvService Of(ActorSystem system)

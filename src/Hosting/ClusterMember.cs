@@ -9,7 +9,8 @@ using TiKvActors.Actors.Nodes;
 namespace TiKvActors.Hosting;
 
 /// <summary>Makes an actor system of Akka.Hosting a node itself (<see cref="TikvAkkaExtensions.WithTikvMembership"/>).</summary>
-internal sealed class ClusterMember(NodePlan plan)
+/// <param name="serializers">The setup with the serializers that the application has given so far; null if it has given none.</param>
+internal sealed class ClusterMember(NodePlan plan, SerializationSetup? serializers)
 {
     private const string Serializers = "akka.actor.serializers";
 
@@ -28,23 +29,25 @@ internal sealed class ClusterMember(NodePlan plan)
     public static ClusterMember Configure(AkkaConfigurationBuilder builder, TikvNodeOptions options)
     {
         if (builder.Configuration.HasValue && builder.Configuration.Value.GetValue("tikv") is { } earlier)
-            options.Config = Only("tikv", earlier);
+            options.UseConfig(Only("tikv", earlier));
 #pragma warning disable VSTHRD002 // The builder can't await. Only the lookup of a host name waits.
         var plan = NodePlan.Of(NodeNames.WithAddressFamilyAsync(options.ToCheckedConfig()).GetAwaiter().GetResult(), options.Setups);
 #pragma warning restore VSTHRD002
         builder.AddHocon(plan.Config, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
         foreach (var setup in plan.Setups)
             builder.AddSetup(setup);
-        AddSerializerCheck(builder, plan.Config);
+        var serializers = AddSerializerCheck(builder, plan.Config);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
             builder.AddSetup(RemotingLog.WithoutLostConnections);
-        return new ClusterMember(plan);
+        return new ClusterMember(plan, serializers);
     }
 
     /// <exception cref="ConfigurationException">The system can't be a member, for example because of its name.</exception>
     public Task<TikvHost> StartAsync(ActorSystem system)
     {
         CheckUnchanged(_fixedSettings, plan.Config, system);
+        if (serializers is not null && !ReferenceEquals(system.Settings.Setup.Get<SerializationSetup>().Value, serializers))
+            throw new ConfigurationException(NodePlan.OneSerializationSetup);
         return TikvHost.StartInAsync(system, plan);
     }
 
@@ -52,15 +55,19 @@ internal sealed class ClusterMember(NodePlan plan)
     /// Checks the serializers in the only code that runs before Akka creates them. If one of Akka's own came back, Akka would only report
     /// a missing constructor.
     /// </summary>
-    private static void AddSerializerCheck(AkkaConfigurationBuilder builder, Config config)
+    /// <returns>The new setup if it also creates serializers of the application; otherwise null.</returns>
+    private static SerializationSetup? AddSerializerCheck(AkkaConfigurationBuilder builder, Config config)
     {
-        var own = builder.Setups.OfType<SerializationSetup>().LastOrDefault();
-        builder.Setups.RemoveWhere(setup => setup is SerializationSetup);
-        builder.AddSetup(SerializationSetup.Create(system =>
+        var own = builder.Setups.OfType<SerializationSetup>().FirstOrDefault();
+        if (builder.Setups.RemoveWhere(setup => setup is SerializationSetup) > 1)
+            throw new ConfigurationException(NodePlan.OneSerializationSetup);
+        var checking = SerializationSetup.Create(system =>
         {
             CheckUnchanged(config.GetConfig(Serializers).AsEnumerable().Select(entry => $"{Serializers}.{entry.Key}"), config, system);
             return own?.CreateSerializers(system) ?? [];
-        }));
+        });
+        builder.AddSetup(checking);
+        return own is null ? null : checking;
     }
 
     private static void CheckUnchanged(IEnumerable<string> keys, Config config, ActorSystem system)

@@ -7,6 +7,8 @@ namespace TiKvActors.Hosting;
 /// </summary>
 internal sealed class NodeLifecycle(TikvService node) : IHostedLifecycleService, IDisposable, IAsyncDisposable
 {
+    public TikvService Node => node;
+
     public Task StartingAsync(CancellationToken cancellationToken) => node.StartAsync().WaitAsync(cancellationToken);
 
     /// <summary>Starts the node on a host that knows no <see cref="IHostedLifecycleService"/>. Disposal stops it there.</summary>

@@ -24,6 +24,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private const string IdPrefix = "TKA";
     private const int IdDigits = 3;
 
+    /// <summary>The ids of routine steps: regions start, elect leaders and split, and the node forms its Akka cluster.</summary>
+    private static readonly int[] _routineIds = [106, 201, 206, 602, 603];
+
     private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(Category);
     private readonly ILogger _akka = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
@@ -48,9 +51,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
 
     private void Write(LogEvent entry)
     {
-        var (level, text) = (LevelOf(entry.LogLevel()), entry.Message?.ToString() ?? "");
+        var text = entry.Message?.ToString() ?? "";
         var id = IdOf(text);
-        var log = id == 0 ? _akka : _own;
+        var (log, level) = (id == 0 ? _akka : _own, LevelOf(entry, id));
         if (!log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
             return;
         List<KeyValuePair<string, object?>> values = [new("LogSource", entry.LogSource)];
@@ -67,10 +70,14 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
             ? id
             : 0;
 
-    private static LogLevel LevelOf(AkkaLevel level) => level switch
+    /// <summary>Returns whether a message would only clutter an application's log. The application's own actors keep their level.</summary>
+    private static bool IsRoutine(LogEvent entry, int id) =>
+        id == 0 ? entry.LogClass?.Namespace?.Split('.')[0] == "Akka" : _routineIds.Contains(id);
+
+    private static LogLevel LevelOf(LogEvent entry, int id) => entry.LogLevel() switch
     {
         AkkaLevel.DebugLevel => LogLevel.Debug,
-        AkkaLevel.InfoLevel => LogLevel.Information,
+        AkkaLevel.InfoLevel => IsRoutine(entry, id) ? LogLevel.Debug : LogLevel.Information,
         AkkaLevel.WarningLevel => LogLevel.Warning,
         _ => LogLevel.Error,
     };

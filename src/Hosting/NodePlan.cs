@@ -9,6 +9,9 @@ namespace TiKvActors.Hosting;
 /// <summary>What a node's actor system is created from, and the settings of its ports for clients.</summary>
 internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, GrpcNodeSettings Grpc)
 {
+    public const string OneSerializationSetup =
+        "Akka keeps only one SerializationSetup: list all types in one TikvHyperion.Allow, and other serializers in HOCON";
+
     private static readonly Config _withTls = ConfigurationFactory.ParseString("akka.remote.dot-netty.tcp.enable-ssl = on");
 
     /// <summary>Adds what TLS and the ports for clients need.</summary>
@@ -16,8 +19,7 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
     public static NodePlan Of(Config config, IEnumerable<Setup> setups)
     {
         if (setups.OfType<SerializationSetup>().Count() > 1)
-            throw new ConfigurationException(
-                "Akka keeps only one SerializationSetup: list all types in one TikvHyperion.Allow, and other serializers in HOCON");
+            throw new ConfigurationException(OneSerializationSetup);
         var grpc = GrpcNodeSettings.From(config);
         if (grpc.Common.Tls is { } tls)
             (config, setups) = (_withTls.WithFallback(config), setups.Append(tls.ForActors()));

@@ -20,9 +20,9 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
 
     private readonly GrpcTransport _network = new(options);
     private readonly PendingLimit _pending = new(options.MaxPendingRequests);
+    private readonly CancellationTokenSource _closed = new();
     private volatile string? _pd;
     private volatile string? _failedPd;
-    private volatile bool _isClosed;
 
     public ICallerQueue Callers => _network.Callers;
 
@@ -33,7 +33,7 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         given => new NodeTransport(given, ports));
 
     public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt) =>
-        !_isClosed && ports()?.LocalStore is { } store && store.Address == address
+        !_closed.IsCancellationRequested && ports()?.LocalStore is { } store && store.Address == address
             ? SendLocallyAsync(store, request, delivery, attempt)
             : _network.SendAsync(address, request, delivery, attempt);
 
@@ -53,10 +53,10 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         }
     }
 
-    public ValueTask DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
-        _isClosed = true;
-        return _network.DisposeAsync();
+        await _closed.CancelAsync().ConfigureAwait(false);
+        await _network.DisposeAsync().ConfigureAwait(false);
     }
 
     private async Task<IRegionResponse> SendLocallyAsync(LocalStore store, IRegionRequest request, Delivery delivery, CallAttempt attempt)
@@ -69,7 +69,12 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
 
         try
         {
-            return await store.SendAsync(request, attempt.Timeout, delivery.TryMarkSent, attempt.Token).ConfigureAwait(false);
+            using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, _closed.Token);
+            return await store.SendAsync(request, attempt.Timeout, delivery.TryMarkSent, end.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (_closed.IsCancellationRequested)
+        {
+            throw new NodeUnreachableException(store.Address, "the client was closed");
         }
         catch (RpcException e)
         {
@@ -84,7 +89,7 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
     /// <summary>Returns the first of the PD ports that the node knows, or the one after the port that failed last.</summary>
     private async Task<string> FindPdAsync(CallAttempt attempt)
     {
-        var node = ports() ?? throw Unavailable("the node has not started yet");
+        var node = ports() ?? throw Unavailable("the node is still starting");
         List<string> all = [.. await node.FindPdAsync(attempt.Timeout, attempt.Token).ConfigureAwait(false)];
         return all.Count > 0
             ? all[(all.IndexOf(_failedPd ?? "") + 1) % all.Count]

@@ -26,6 +26,12 @@ internal static class StrictHocon
         return config;
     }
 
+    /// <exception cref="FormatException">A name begins with neither <c>tikv</c> nor <c>akka</c>.</exception>
+    public static Config WithKnownRoots(Config config) =>
+        config.AsEnumerable().Select(entry => entry.Key).FirstOrDefault(name => name is not ("tikv" or "akka")) is { } unknown
+            ? throw new FormatException($"\"{unknown}\" is not a setting: every name must begin with \"tikv.\" or \"akka.\"")
+            : config;
+
     private static void CheckNames(string path, HoconValue given, HoconValue known)
     {
         if (!given.IsObject() || !known.IsObject())

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Reflection;
 using System.Security.Cryptography;
 using Akka;
@@ -8,6 +9,7 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Grpc;
+using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting.Sessions;
 using TiKvActors.Storage;
 
@@ -19,6 +21,9 @@ namespace TiKvActors.Hosting;
 /// </summary>
 internal sealed class TikvHost : IAsyncDisposable
 {
+    public const string PortPath = "akka.remote.dot-netty.tcp.port";
+
+    private const string HostPath = "akka.remote.dot-netty.tcp.hostname";
     private const string CertificatePath = "akka.remote.dot-netty.tcp.ssl.certificate.path";
 
     private readonly NodePlan _plan;
@@ -63,7 +68,7 @@ internal sealed class TikvHost : IAsyncDisposable
     /// <exception cref="ConfigurationException">
     /// A setting is missing, malformed or out of range, or a port would have no TLS where that isn't allowed.
     /// </exception>
-    /// <exception cref="IOException">A port for clients can't be opened, or its certificates can't be read.</exception>
+    /// <exception cref="IOException">A port can't be opened, or its certificates can't be read.</exception>
     public static Task<TikvHost> StartAsync(Config config, IEnumerable<Setup>? setups = null, Func<Task>? restarted = null) =>
         OpenAsync(async () =>
         {
@@ -144,13 +149,20 @@ internal sealed class TikvHost : IAsyncDisposable
             throw refusal;
         }
         // Remoting wraps the cause in several exceptions.
-        catch (AggregateException e) when (e.GetBaseException().GetBaseException() is CryptographicException cause)
+        catch (AggregateException e) when (FindCause<CryptographicException>(e) is { } cause)
         {
             var file = plan.Config.GetString(CertificatePath);
             var problem = File.Exists(file) ? $"cannot be loaded as a PKCS #12 file (.pfx): {cause.Message}" : "is missing";
             throw new ConfigurationException($"{CertificatePath}: {file} {problem}", e);
         }
+        catch (AggregateException e) when (FindCause<SocketException>(e) is { SocketErrorCode: SocketError.AddressAlreadyInUse } cause)
+        {
+            throw new PortInUseException(plan.Config.GetString(HostPath), plan.Config.GetInt(PortPath), PortPath, cause);
+        }
     }
+
+    private static T? FindCause<T>(Exception? e)
+        where T : Exception => e is null ? null : e as T ?? FindCause<T>(e.InnerException);
 
     private TikvExtension StartNode()
     {

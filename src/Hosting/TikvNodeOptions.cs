@@ -58,7 +58,8 @@ public sealed record TikvNodeOptions
     public int? InitialStores { get; set; }
 
     /// <summary>
-    /// Whether the node opens ports for clients. Null: as <c>tikv.grpc.enabled</c> says, which is on by default.
+    /// For the command line only, which can run a node without ports for clients. The node of an application always needs them, so this is
+    /// neither public nor read from a configuration. Null: as <c>tikv.grpc.enabled</c> says.
     /// </summary>
     internal bool? ServesClients { get; set; }
 
@@ -75,7 +76,7 @@ public sealed record TikvNodeOptions
 
     /// <summary>
     /// Further settings in HOCON, for example <c>tikv.resources.share = 0.25</c>. They override the defaults, and the other properties of
-    /// this class override them. An unknown name under <c>tikv</c> is an error.
+    /// this class override them. Every name must begin with <c>tikv</c> or <c>akka</c>. An unknown name under <c>tikv</c> is an error.
     /// </summary>
     public string? Settings { get; set; }
 
@@ -128,6 +129,20 @@ public sealed record TikvNodeOptions
         };
     }
 
+    /// <summary>Sets <see cref="Config"/> to settings that the application has written.</summary>
+    /// <exception cref="ConfigurationException">A name under <c>tikv</c> is unknown.</exception>
+    internal void UseConfig(Config config)
+    {
+        try
+        {
+            Config = StrictHocon.WithKnownNames(config, _known.Value);
+        }
+        catch (FormatException e)
+        {
+            throw new ConfigurationException(e.Message, e);
+        }
+    }
+
     /// <summary>Checks the options of a node in an application, and returns the configuration of its actor system.</summary>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range; the message names it.</exception>
     internal Config ToCheckedConfig()
@@ -155,7 +170,7 @@ public sealed record TikvNodeOptions
         var role = ConfigurationFactory.FromResource($"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}", typeof(TikvNodeOptions).Assembly);
         var given = Config is null ? role : Config.WithFallback(role);
         if (!string.IsNullOrWhiteSpace(Settings))
-            given = StrictHocon.Parse(Settings, _known.Value).WithFallback(given);
+            given = StrictHocon.WithKnownRoots(StrictHocon.Parse(Settings, _known.Value)).WithFallback(given);
         return ConfigurationFactory.ParseString(ToHocon(given)).WithFallback(given)
             .WithFallback(SessionSettings.Reference).WithFallback(GrpcNodeSettings.Reference).WithFallback(TikvSettings.Reference());
     }

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
 using TiKvActors.Grpc;
+using TiKvActors.Grpc.Web;
 
 namespace TiKvActors.Hosting;
 
@@ -46,7 +47,7 @@ public sealed class TikvService
 
     /// <summary>
     /// The client of the node's cluster. Its calls wait, within their timeouts, until the cluster serves. Calls to regions that this node
-    /// leads don't use the network. The node disposes of the client when it stops.
+    /// leads don't use the network. A call before the start of the host starts the node. The node disposes of the client when it stops.
     /// </summary>
     public TikvClient Client { get; }
 
@@ -62,7 +63,7 @@ public sealed class TikvService
 
     /// <summary>
     /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that its replicas need
-    /// to catch up. A new cluster needs all of its PD nodes.
+    /// to catch up. A new cluster needs all of its PD nodes. Starts the node if the host has not started yet.
     /// </summary>
     /// <param name="cancellationToken">Ends the wait, which has no time limit of its own.</param>
     /// <exception cref="Storage.StorageException">The node's files are damaged, or belong to another cluster.</exception>
@@ -70,13 +71,14 @@ public sealed class TikvService
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public async Task ReadyAsync(CancellationToken cancellationToken = default)
     {
+        var started = StartAsync();
         while (await MissingAsync().ConfigureAwait(false) is { Length: > 0 })
         {
-            if (Volatile.Read(ref _started) is { IsCompleted: true } started)
+            if (started.IsFaulted)
                 await started.ConfigureAwait(false);
-            if (_host is { Ended.IsCompleted: true } ended)
+            if (_host is { Ended.IsFaulted: true } ended)
                 await ended.Ended.ConfigureAwait(false);
-            if (_host is { Ended.IsCompletedSuccessfully: true } || _stopping.IsCancellationRequested)
+            if (_host is { Ended.Status: TaskStatus.RanToCompletion or TaskStatus.Canceled } || _stopping.IsCancellationRequested)
                 throw new InvalidOperationException("the node was stopped before it was ready");
             await Task.Delay(_pollInterval, cancellationToken).ConfigureAwait(false);
         }
@@ -97,7 +99,11 @@ public sealed class TikvService
     internal Task StartAsync()
     {
         lock (_gate)
-            return _started ??= Task.Run(StartNodeAsync);
+        {
+            return _started ??= _stopped is null
+                ? Task.Run(StartNodeAsync)
+                : Task.FromException(new InvalidOperationException("the node was stopped before it started"));
+        }
     }
 
     /// <summary>Transfers the node's leaderships, stops its entities, closes the client, and leaves the cluster. Never fails.</summary>
@@ -108,37 +114,55 @@ public sealed class TikvService
             return _stopped ??= Task.Run(() => StopNodeAsync(handsOver));
     }
 
+    /// <summary>Returns the node's ports to its client. Starts the node if the client is used before the host has started.</summary>
     /// <returns>Null while the node is starting.</returns>
     /// <exception cref="ConnectionFailedException">The node has failed to start.</exception>
-    private GrpcNode? FindPorts() => _host?.Clients ?? (Volatile.Read(ref _started)?.Exception?.InnerException is { } cause
+    private GrpcNode? FindPorts() => _host?.Clients ?? (StartAsync().Exception?.InnerException is { } cause
         ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)
         : null);
 
     private async Task StartNodeAsync()
     {
         await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
-        _host = await (_startHost?.Invoke() ?? TikvHost.StartAsync(
-            _config, [.. _options.Setups, new NodeLogger.Target(_loggers)], StartActorsAsync)).ConfigureAwait(false);
+        _host = await StartHostAsync().ConfigureAwait(false);
         _watching = StopApplicationWithAsync(_host);
         await StartActorsAsync().ConfigureAwait(false);
     }
 
+    private async Task<TikvHost> StartHostAsync()
+    {
+        try
+        {
+            return await (_startHost?.Invoke() ?? TikvHost.StartAsync(
+                _config, [.. _options.Setups, new NodeLogger.Target(_loggers)], StartActorsAsync)).ConfigureAwait(false);
+        }
+        catch (PortInUseException e)
+        {
+            var option = e.Setting == TikvHost.PortPath ? nameof(_options.Port) : $"{nameof(_options.ClientPortOffset)} or {e.Setting}";
+            throw new PortInUseException(e.Host, e.Port, e.Setting, e.GetBaseException(), $"{nameof(TikvNodeOptions)}.{option}");
+        }
+    }
+
+    /// <summary>Runs the application's functions. A stop doesn't wait for them: they may be waiting for a cluster that is down.</summary>
     private async Task StartActorsAsync()
     {
         foreach (var start in _options.ActorStarters)
-            await start(System, Client).ConfigureAwait(false);
+        {
+            _stopping.Token.ThrowIfCancellationRequested();
+            await start(System, Client).WaitAsync(_stopping.Token).ConfigureAwait(false);
+        }
     }
 
     private async Task StopNodeAsync(bool handsOver)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        // Whoever started the node gets the exception of the start, and the log has that of the end.
+        // Task.WhenAny waits without throwing. A failed start is reported to the caller of StartAsync, and a later failure is logged.
         await Task.WhenAny(_started ?? Task.CompletedTask).ConfigureAwait(false);
         if (_host is { } host)
         {
             if (!handsOver)
                 StopEntities(host.System);
-            // By this phase the entities have stopped. The ports are still open, so the client can remove the locks of its last commits.
+            // Close the client after the entities have stopped, but before the ports close: it must still remove its last commits' locks.
             CoordinatedShutdown.Get(host.System).AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);
             await Task.WhenAny(host.StopAsync(handsOver)).ConfigureAwait(false);
         }

@@ -1,5 +1,7 @@
+using Akka.Configuration;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -13,24 +15,31 @@ public static class TikvServices
     /// <summary>
     /// Adds a node, which runs in an actor system of its own. It starts before the application's services, and stops after them. Also adds
     /// <see cref="TikvService"/>, the node's client (<see cref="ITikvClient"/> and <see cref="TikvClient"/>), and health checks for both.
-    /// The node logs to the category <c>TiKvActors.Node</c>.
+    /// The node logs to the category <c>TiKvActors.Node</c>. If its client is used before the host starts, the node starts then.
     /// </summary>
     /// <param name="services">The application's services.</param>
-    /// <param name="configure">Sets the node's options. Further calls of this method configure the same node.</param>
+    /// <param name="configure">Sets the node's options. <c>services.Configure&lt;TikvNodeOptions&gt;</c> can change them later.</param>
     /// <returns><paramref name="services"/>.</returns>
     /// <remarks>Invalid options make the start of the host fail, with a message that names the option.</remarks>
+    /// <exception cref="ConfigurationException">The application already has a node.</exception>
     public static IServiceCollection AddTiKvActors(this IServiceCollection services, Action<TikvNodeOptions> configure)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(configure);
-        services.Configure(configure);
         if (services.Any(service => service.ServiceType == typeof(TikvService)))
-            return services;
-        services.AddLogging().AddHostedService<NodeLifecycle>();
-        services.AddSingleton(provider => new TikvService(
+            throw new ConfigurationException(AttachedNode.SecondNode);
+        // The node is created together with its lifecycle, so disposing of the services stops it even if the host never starts.
+        services.Configure(configure).AddLogging().AddSingleton(provider => new NodeLifecycle(new TikvService(
             provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value, provider.GetRequiredService<ILoggerFactory>(),
-            provider.GetService<IHostApplicationLifetime>()));
+            provider.GetService<IHostApplicationLifetime>())));
+        services.AddSingleton(provider => provider.GetRequiredService<NodeLifecycle>().Node);
+        services.AddHostedService(provider => provider.GetRequiredService<NodeLifecycle>());
         services.AddHealthChecks().AddCheck<NodeHealthCheck>(NodeHealthCheck.Name);
+        // The health check of WithTikv is the first sign of a second node. The host would only report a duplicate name.
+        services.AddOptions<HealthCheckServiceOptions>().Validate(checks =>
+            checks.Registrations.Count(check => check.Name == NodeHealthCheck.Name) <= 1
+                ? true
+                : throw new ConfigurationException(AttachedNode.SecondNode));
         return services.AddTikvClient(serviceKey: null, provider => provider.GetRequiredService<TikvService>().Client);
     }
 

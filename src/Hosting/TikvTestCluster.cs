@@ -3,6 +3,8 @@ using System.Net.Sockets;
 using Akka.Configuration;
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Routing;
 
 namespace TiKvActors.Hosting;
 
@@ -43,6 +45,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
     /// <exception cref="ArgumentOutOfRangeException">The number of nodes is not positive.</exception>
     /// <exception cref="ConfigurationException">An option of a node is invalid.</exception>
     /// <exception cref="Storage.StorageException">The temporary directory cannot be used.</exception>
+    /// <exception cref="ServerErrorException">A keyspace cannot be created, for example because its name is invalid.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public static async Task<TikvTestCluster> StartAsync(
         TikvTestClusterOptions? options = null, CancellationToken cancellationToken = default)
@@ -61,6 +64,8 @@ public sealed class TikvTestCluster : IAsyncDisposable
 
             await Task.WhenAll(nodes.Select(node => node.StartAsync())).WaitAsync(cancellationToken).ConfigureAwait(false);
             await Task.WhenAll(nodes.Select(node => node.ReadyAsync(cancellationToken))).ConfigureAwait(false);
+            foreach (var name in options.Keyspaces)
+                await cluster.CreateKeyspaceAsync(name, cancellationToken).ConfigureAwait(false);
             return cluster;
         }
         catch
@@ -73,6 +78,15 @@ public sealed class TikvTestCluster : IAsyncDisposable
     /// <summary>Closes the client, stops the nodes, and deletes their data. Further calls do nothing.</summary>
     /// <returns>A task that completes when the data is deleted.</returns>
     public ValueTask DisposeAsync() => new(_disposal.Value);
+
+    /// <summary>Asks PD without connecting the whole client, whose options may name this very keyspace.</summary>
+    private async Task CreateKeyspaceAsync(string name, CancellationToken cancellationToken)
+    {
+        var pd = Client.Cluster.Pd;
+        var call = Client.Cluster.Start(new Operation($"creation of keyspace {name}"), CallKind.IdempotentWrite, cancellationToken);
+        await pd.ConnectAsync(call).ConfigureAwait(false);
+        await pd.ChangeAsync<CreateKeyspaceResponse>(call, () => new CreateKeyspaceRequest { Name = name }).ConfigureAwait(false);
+    }
 
     private async Task StopAsync()
     {

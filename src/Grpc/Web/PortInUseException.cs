@@ -4,8 +4,10 @@ namespace TiKvActors.Grpc.Web;
 
 /// <summary>Another program listens on a port that this node needs.</summary>
 /// <param name="setting">The name of the setting for the port.</param>
-public sealed class PortInUseException(string host, int port, string setting, Exception inner) : IOException(
-    $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: stop the program that listens there, or change {setting}",
+/// <param name="remedy">What the message tells the user to change; null for <paramref name="setting"/>.</param>
+public sealed class PortInUseException(string host, int port, string setting, Exception inner, string? remedy = null) : IOException(
+    $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: "
+        + $"stop the program that listens there, or change {remedy ?? setting}",
     inner)
 {
     public string Host { get; } = host;

@@ -1,14 +1,19 @@
+using System.Net;
+using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Cluster.Sharding;
+using Akka.Event;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
+using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol.Keys;
 using AkkaCluster = Akka.Cluster.Cluster;
+using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
 namespace TiKvActors.Host.Tests.Applications;
 
@@ -28,7 +33,8 @@ public sealed class EmbeddedNodeTests : IDisposable
     [Fact]
     public async Task Service_that_was_added_before_the_node_uses_the_client_from_its_start_to_its_stop()
     {
-        using (var host = _application.Build(services => services.AddHostedService<Diary>().AddTiKvActors(_application.Place)))
+        using (var host = _application.Build(services => services.AddHostedService<Diary>().AddTiKvActors(_application.Place)
+            .AddLogging(logging => logging.AddFilter("TiKvActors.Node.Akka", LogLevel.Debug))))
         {
             await host.StartAsync();
             await host.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Patience);
@@ -38,12 +44,81 @@ public sealed class EmbeddedNodeTests : IDisposable
             Assert.Equal("the node has stopped", (await TestApplication.CheckHealthAsync(host)).Entries["tikv-node"].Description);
         }
 
-        Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node", LogLevel.Information, 603, _));
-        Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node.Akka", LogLevel.Information, 0, _));
+        Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node", LogLevel.Information, 104, _));
+        Assert.Contains(_application.Log, entry => entry is ("TiKvActors.Node.Akka", LogLevel.Debug, 0, "Starting remoting"));
         Assert.DoesNotContain(_application.Log, entry => entry is ("TiKvActors.Node" or "TiKvActors.Node.Akka", >= LogLevel.Error, _, _));
         using var again = _application.Build(services => services.AddTiKvActors(_application.Place));
         await again.StartAsync();
         Assert.Equal("started, stopped", await again.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("diary"));
+    }
+
+    [Fact]
+    public async Task Client_that_is_used_before_the_host_starts_starts_the_node()
+    {
+        using (var unstarted = _application.Build(services => services.AddTiKvActors(_application.Place)))
+            await unstarted.Services.GetRequiredService<TikvService>().Client.Raw.PutAsync("seed", "sown");
+
+        using var host = _application.Build(services => services.AddTiKvActors(_application.Place));
+        Assert.Equal("sown", await host.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("seed"));
+        await host.StartAsync();
+        await host.StopAsync();
+        Assert.True(host.Services.GetRequiredService<TikvService>().System.WhenTerminated.IsCompleted);
+    }
+
+    [Theory]
+    [InlineData(2551, "TikvNodeOptions.Port")]
+    [InlineData(2379, "TikvNodeOptions.ClientPortOffset or tikv.grpc.pd-port")]
+    public async Task Port_in_use_is_named_with_the_option_that_changes_it(int defaultPort, string option)
+    {
+        var port = defaultPort + _application.PortOffset;
+        using var squatter = new TcpListener(IPAddress.Loopback, port);
+        squatter.Start();
+        using var host = _application.Build(services => services.AddTiKvActors(_application.Place));
+        var refusal = await Assert.ThrowsAsync<PortInUseException>(() => host.StartAsync());
+        Assert.Equal($"port {port} on 127.0.0.1 is in use: stop the program that listens there, or change {option}", refusal.Message);
+        Assert.IsType<SocketException>(refusal.InnerException);
+    }
+
+    /// <summary>On SIGTERM, the host calls <see cref="IHostApplicationLifetime.StopApplication"/>.</summary>
+    [Fact]
+    public async Task Node_stops_cleanly_if_the_application_is_stopped_during_its_start()
+    {
+        var starting = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var host = _application.Build(services => services.AddTiKvActors(_application.Place).Configure<TikvNodeOptions>(
+            node => node.WithActors((_, _) =>
+            {
+                starting.SetResult();
+                return Task.Delay(Timeout.Infinite);
+            })));
+        var tikv = host.Services.GetRequiredService<TikvService>();
+        var running = host.RunAsync();
+        await starting.Task.WaitAsync(TestApplication.Patience);
+        host.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running.WaitAsync(TestApplication.Patience));
+        Assert.True(tikv.System.WhenTerminated.IsCompleted);
+        Assert.DoesNotContain(_application.Log, entry => entry is ("TiKvActors.Node" or "TiKvActors.Node.Akka", >= LogLevel.Error, _, _));
+        Assert.Equal(0, Environment.ExitCode);
+    }
+
+    [Fact]
+    public async Task Start_logs_only_a_few_lines_besides_those_of_the_application()
+    {
+        using var host = _application.Build(
+            services => services.AddTiKvActors(_application.Place).AddLogging(logging => logging.SetMinimumLevel(LogLevel.Debug)));
+        await host.StartAsync();
+        var tikv = host.Services.GetRequiredService<TikvService>();
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await tikv.Client.Raw.PutAsync("key", "value");
+        Logging.GetLogger(tikv.System, typeof(Saver)).Info("open for business");
+        await Eventually.TrueAsync(() => _application.Log.Any(e => e.Text == "open for business"), "the last line is logged");
+
+        var shown = _application.Log.Where(e => e is ("TiKvActors.Node" or "TiKvActors.Node.Akka", LogLevel.Information, _, _)).ToList();
+        Assert.Equal("open for business", Assert.Single(shown, e => e.Id == 0).Text);
+        Assert.True(shown.Count <= 8, string.Join('\n', shown));
+        Assert.Contains(_application.Log, e => e.Text.StartsWith("TKA201 The meta group: peer 1 became leader", StringComparison.Ordinal));
+        Assert.Contains(_application.Log, e => e.Text.StartsWith("TKA201 Region 2: peer 3 became leader", StringComparison.Ordinal));
+        Assert.DoesNotContain(_application.Log, e => e.Id != 0 && e.Text.Contains($"{ulong.MaxValue}", StringComparison.Ordinal));
+        await host.StopAsync();
     }
 
     [Fact]
@@ -53,7 +128,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
         foreach (var expected in new[] { "nothing", "saved" })
         {
-            using var host = _application.Build(services => services.AddTiKvActors(_application.Place).AddTiKvActors(
+            using var host = _application.Build(services => services.AddTiKvActors(_application.Place).Configure<TikvNodeOptions>(
                 node => node.WithActors((system, client) => TikvSharding.Get(system).StartAsync(
                     "saver", _ => Props.Create(() => new Saver(client)), new PlacementExtractor(shards), stopMessage: Saver.Stop))));
             await host.StartAsync();
@@ -84,7 +159,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         var systems = new List<ActorSystem>();
         var store = $"127.0.0.1:{20160 + _application.PortOffset}";
         string WithoutStorePort(string address) => address == store ? "127.0.0.1:1" : address;
-        using var host = _application.Build(services => services.AddTiKvActors(_application.Place).AddTiKvActors(node =>
+        using var host = _application.Build(services => services.AddTiKvActors(_application.Place).Configure<TikvNodeOptions>(node =>
         {
             node.Client.TranslateAddress = WithoutStorePort;
             node.WithActors((system, client) =>
@@ -120,7 +195,7 @@ public sealed class EmbeddedNodeTests : IDisposable
     public async Task Application_stops_if_its_actors_fail_to_start_after_a_restart()
     {
         var starts = 0;
-        using var host = _application.Build(services => services.AddTiKvActors(_application.Place).AddTiKvActors(
+        using var host = _application.Build(services => services.AddTiKvActors(_application.Place).Configure<TikvNodeOptions>(
             node => node.WithActors((_, _) => ++starts == 1 ? Task.CompletedTask : throw new InvalidDataException("no carts today"))));
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();

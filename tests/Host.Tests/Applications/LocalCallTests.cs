@@ -41,6 +41,23 @@ public class LocalCallTests
     }
 
     [Fact]
+    public async Task Closing_the_client_ends_its_running_calls()
+    {
+        await using var cluster = await StartAsync(node =>
+        {
+            node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1);
+            node.Settings = "tikv.pd.split-keyspaces = off";
+        });
+        await cluster.Client.Raw.PutAsync("key", "0");
+        using var disk = new ManualResetEventSlim();
+        Tikv.Get(cluster.Nodes[0].System).FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+        var unanswered = cluster.Client.Raw.CompareAndSwapAsync("key", "0", "1");
+        await cluster.Client.DisposeAsync();
+        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
+        disk.Set();
+    }
+
+    [Fact]
     public async Task Limits_of_the_store_port_apply()
     {
         await using var cluster = await StartAsync(node =>

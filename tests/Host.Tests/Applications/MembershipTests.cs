@@ -8,6 +8,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -74,10 +75,26 @@ public sealed class MembershipTests : IDisposable
         "has changed akka.actor.serializers.", "tikv",
         akka => akka.WithTikvMembership(_application.Place).AddHocon(ConfigurationFactory.Default(), HoconAddMode.Prepend));
 
+    [Fact]
+    public async Task Second_setup_of_serializers_is_refused_instead_of_replacing_the_first()
+    {
+        const string Refusal = "only one SerializationSetup";
+        await RefusedAsync(Refusal, "tikv", akka => akka.AddSetup(TikvHyperion.Allow(typeof(Note))).WithTikvMembership(WithHyperion));
+        await RefusedAsync(Refusal, "tikv", akka => akka.WithTikvMembership(WithHyperion).AddSetup(TikvHyperion.Allow(typeof(Note))));
+
+        void WithHyperion(TikvNodeOptions node)
+        {
+            _application.Place(node);
+            node.Setups.Add(TikvHyperion.Allow(typeof(Note)));
+        }
+    }
+
     private async Task RefusedAsync(string named, string systemName, Action<AkkaConfigurationBuilder> configure)
     {
         using var host = _application.Build(services => services.AddAkka(systemName, configure));
         var refusal = await Assert.ThrowsAnyAsync<Exception>(() => host.StartAsync());
         Assert.Contains(named, refusal.GetBaseException().Message, StringComparison.Ordinal);
     }
+
+    private sealed record Note(string Text);
 }

@@ -42,6 +42,8 @@ public sealed class NodeOptionsTests : IDisposable
     [InlineData("DataDirectory=d;ApiMode=v3", "\"v3\" is unknown")]
     [InlineData("DataDirectory=d;Client:Endpoints=a:1", "Client.Endpoints")]
     [InlineData("DataDirectory=d;Settings=tikv.stor.enabled = on", "tikv.stor is not a setting")]
+    [InlineData("DataDirectory=d;Settings=gc.life-time = 1h", "\"gc\" is not a setting: every name must begin with \"tikv.\"")]
+    [InlineData("DataDirectory=d;ServesClients=false", "unknown setting Tikv:ServesClients")]
     [InlineData("DataDirectory=d;Settings=tikv {", "is never closed")]
     [InlineData("DataDirectory=d;Settings=tikv.grpc.enabled = off", "tikv.grpc.enabled must be on")]
     public async Task Host_does_not_start_with_an_invalid_option(string settings, string named)
@@ -55,12 +57,32 @@ public sealed class NodeOptionsTests : IDisposable
     {
         await RefusedAsync(
             "already has a node", services => services.AddAkka("shop", akka => akka.WithTikv(Somewhere).WithTikv(Somewhere)));
+        await RefusedAsync(
+            "already has a node", services => services.AddTiKvActors(Somewhere).AddAkka("shop", akka => akka.WithTikv(Somewhere)));
+        await RefusedAsync(
+            "already has a node", services => services.AddAkka("shop", akka => akka.WithTikv(Somewhere)).AddTiKvActors(Somewhere));
+        var second = Assert.Throws<ConfigurationException>(() => new ServiceCollection().AddTiKvActors(Somewhere).AddTiKvActors(Somewhere));
+        Assert.Contains("already has a node", second.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public Task Member_refuses_an_unknown_setting_in_the_HOCON_of_the_application() => RefusedAsync(
+        "tikv.stor is not a setting",
+        services => services.AddAkka("tikv", akka => akka.AddHocon("tikv.stor = 1", HoconAddMode.Append).WithTikvMembership(Somewhere)));
+
+    [Fact]
+    public async Task Node_that_was_stopped_does_not_start_any_more()
+    {
+        TikvService node;
+        await using (var services = new ServiceCollection().AddTiKvActors(Somewhere).BuildServiceProvider())
+            node = services.GetRequiredService<TikvService>();
+        await Assert.ThrowsAsync<InvalidOperationException>(node.StartAsync);
     }
 
     [Fact]
     public void Container_gives_out_the_client_before_the_node_starts_and_can_be_disposed_of()
     {
-        using var services = new ServiceCollection().AddTiKvActors(Somewhere).AddTiKvActors(node => node.Port = 1).BuildServiceProvider();
+        using var services = new ServiceCollection().AddTiKvActors(Somewhere).BuildServiceProvider();
         Assert.Same(services.GetRequiredService<TikvService>().Client, services.GetRequiredService<ITikvClient>());
         Assert.Throws<InvalidOperationException>(() => services.GetRequiredService<TikvService>().System);
     }

@@ -62,6 +62,20 @@ public class TestClusterTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Cluster_starts_with_the_keyspaces_that_its_clients_name()
+    {
+        await using var cluster = await TikvTestCluster.StartAsync(
+            new TikvTestClusterOptions { Keyspaces = ["shop", "blog"], ConfigureNode = node => node.Client.Keyspace = "shop" })
+            .WaitAsync(TestApplication.Patience);
+        await cluster.Client.Raw.PutAsync("key", "value");
+        await using var shop = new TikvClient(cluster.ConnectionString, new TikvClientOptions { Keyspace = "shop" });
+        await using var blog = new TikvClient(cluster.ConnectionString, new TikvClientOptions { Keyspace = "blog" });
+        Assert.Equal("value", await shop.Raw.GetStringAsync("key"));
+        Assert.Null(await blog.Raw.GetStringAsync("key"));
+    }
+
+    [Fact]
     public async Task Cluster_that_cannot_start_leaves_nothing_behind()
     {
         var directory = "";
