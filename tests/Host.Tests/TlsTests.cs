@@ -168,6 +168,6 @@ public sealed class TlsTests : IDisposable
         return (process.ExitCode, string.Concat(texts));
     }
 
-    private static Task Says(PlaygroundProcess playground, string text) =>
-        Eventually.TrueAsync(() => playground.Output.Contains(text, StringComparison.Ordinal), () => $"\"{text}\" in {playground.Output}");
+    private static Task Says(TkvProcess process, string text) =>
+        Eventually.TrueAsync(() => process.Output.Contains(text, StringComparison.Ordinal), () => $"\"{text}\" in {process.Output}");
 }
