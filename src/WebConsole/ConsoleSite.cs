@@ -55,10 +55,10 @@ public sealed class ConsoleSite(ConsoleOptions options)
     private async Task RouteAsync(HttpContext http)
     {
         var path = http.Request.Path.Value ?? "/";
-        if (path.StartsWith(Assets.Prefix, StringComparison.Ordinal))
+        if (path.StartsWith(EmbeddedFiles.Prefix, StringComparison.Ordinal))
         {
             RequireMethod(http, HttpMethods.Get);
-            await Assets.ServeAsync(http, path[Assets.Prefix.Length..]);
+            await EmbeddedFiles.ServeAsync(http, path[EmbeddedFiles.Prefix.Length..]);
         }
         else if (path.StartsWith(ChangeCatalog.Prefix, StringComparison.Ordinal))
         {

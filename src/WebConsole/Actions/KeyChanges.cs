@@ -1,3 +1,4 @@
+using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;

@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Http;
+using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.WebConsole.Cluster;

@@ -5,11 +5,11 @@ using Microsoft.AspNetCore.Http;
 namespace TiKvActors.WebConsole.Web;
 
 /// <summary>Serves the scripts, styles and images that are embedded in this assembly. Thread-safe.</summary>
-internal static class Assets
+internal static class EmbeddedFiles
 {
     public const string Prefix = "/assets/";
 
-    private static readonly string _build = $"{typeof(Assets).Module.ModuleVersionId:N}"[..12];
+    private static readonly string _build = $"{typeof(EmbeddedFiles).Module.ModuleVersionId:N}"[..12];
     private static readonly ConcurrentDictionary<string, byte[]> _compressed = new();
 
     /// <summary>Returns an asset's URL. It changes with each build, so that browsers can keep the asset for good.</summary>
@@ -18,7 +18,7 @@ internal static class Assets
     /// <exception cref="RefusalException">There is no such asset.</exception>
     public static async Task ServeAsync(HttpContext http, string name)
     {
-        await using var content = (name.Length == 0 ? null : typeof(Assets).Assembly.GetManifestResourceStream(name))
+        await using var content = (name.Length == 0 ? null : typeof(EmbeddedFiles).Assembly.GetManifestResourceStream(name))
             ?? throw RefusalException.NotFound($"There is no asset {name}.");
         var response = http.Response;
         response.ContentType = Path.GetExtension(name) switch
