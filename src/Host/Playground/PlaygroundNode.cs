@@ -3,6 +3,7 @@ using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Grpc.Pages;
 using TiKvActors.Host.Management;
+using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol.RaftServerpb;
@@ -20,6 +21,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     private TikvHost? _host;
     private ManagementServer? _web;
+    private TraceExport? _traces;
 
     public int Number => number;
 
@@ -58,6 +60,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         _ = ReportEndAsync(_host);
         try
         {
+            _traces = TraceExport.Start(_host.System.Settings.Config);
             if (PlaygroundAddress.ManagementOf(number, options) is { Enabled: true } management)
                 _web = await ManagementServer.StartAsync(_host, management);
         }
@@ -78,6 +81,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             return;
         (_host, var web) = (null, _web);
         _web = null;
+        using var traces = _traces;
         if (web is not null)
             await web.DisposeAsync();
         // A failure has already been reported.
