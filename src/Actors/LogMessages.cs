@@ -32,6 +32,9 @@ internal static class LogMessages
     public static void HeapNearlyFull(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA176 Refusing requests until memory is free: {Reason}", reason);
 
+    public static void LogLevelChanged(this ILoggingAdapter log, string level) =>
+        log.Info("TKA178 An administrator has set the log level to {Level}", level);
+
     public static void StoreRegistered(this ILoggingAdapter log, ulong storeId, ulong clusterId, string address) =>
         log.Info("TKA104 Store {StoreId} is registered in cluster {ClusterId} with the address {Address}", storeId, clusterId, address);
 

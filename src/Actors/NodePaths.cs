@@ -12,6 +12,7 @@ internal static class NodePaths
     public const string LocalKv = "/user/tikv/kv";
 
     public const string ClusterName = "cluster";
+    public const string MonitorName = "monitor";
 
     /// <summary>
     /// The name of an actor below the system guardian. It exists before the node's own actors, while the engines are closed, and on nodes

@@ -1,14 +1,25 @@
 using Akka.Event;
+using TiKvActors.Monitoring.History;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
+using TiKvActors.Storage;
+using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 
 namespace TiKvActors.Actors;
 
 /// <summary>Logs the events of regions.</summary>
-internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
+/// <param name="events">Records elections, splits and merges, each on one node only. Null for callers that are no peer.</param>
+/// <param name="storeId">The id of the peer's store, or of its member of the meta group.</param>
+internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ulong storeId = 0) : IRegionEvents
 {
-    public void BecameLeader(ulong regionId, ulong peerId, ulong term) =>
+    public void BecameLeader(ulong regionId, ulong peerId, ulong term, bool isFirst)
+    {
         log.Info("TKA201 Region {RegionId}: peer {PeerId} became leader in term {Term}", regionId, peerId, term);
+        if (regionId == MetaRegion.Id)
+            events?.Record(Kind.Election, $"Member {storeId} became leader of the meta group in term {term}");
+        else if (!isFirst)
+            events?.Record(Kind.Election, $"Store {storeId} became leader of region {regionId} in term {term}", regionId);
+    }
 
     public void PeerStarted(ulong regionId, ulong peerId, ulong term, ulong appliedIndex, ulong lastIndex) => log.Debug(
         "TKA202 Region {RegionId}: peer {PeerId} started in term {Term}, with applied index {AppliedIndex} and last index {LastIndex}",
@@ -21,13 +32,24 @@ internal sealed class RegionLog(ILoggingAdapter log) : IRegionEvents
     public void PeerRestarts(ulong regionId, ulong peerId, TimeSpan backoff) => log.Warning(
         "TKA205 Region {RegionId}: peer {PeerId} restarts in {BackoffMilliseconds} ms", regionId, peerId, (long)backoff.TotalMilliseconds);
 
-    public void RegionSplit(ulong regionId, ulong peerId, IReadOnlyCollection<ulong> regionIds) => log.Info(
-        "TKA206 Region {RegionId}: peer {PeerId} applied a split into {RegionCount} regions: {RegionIds}",
-        regionId, peerId, regionIds.Count, string.Join(", ", regionIds));
+    public void RegionSplit(ulong regionId, ulong peerId, IReadOnlyCollection<ulong> regionIds, bool isLeader)
+    {
+        var ids = string.Join(", ", regionIds);
+        log.Info(
+            "TKA206 Region {RegionId}: peer {PeerId} applied a split into {RegionCount} regions: {RegionIds}",
+            regionId, peerId, regionIds.Count, ids);
+        if (isLeader)
+            events?.Record(Kind.Split, $"Region {regionId} was split into {regionIds.Count} regions: {ids}", regionId);
+    }
 
-    public void RegionMerged(ulong regionId, ulong peerId, ulong sourceId) => log.Info(
-        "TKA223 Region {RegionId}: peer {PeerId} took over the range of region {SourceId}, which was merged into this region",
-        regionId, peerId, sourceId);
+    public void RegionMerged(ulong regionId, ulong peerId, ulong sourceId, bool isLeader)
+    {
+        log.Info(
+            "TKA223 Region {RegionId}: peer {PeerId} took over the range of region {SourceId}, which was merged into this region",
+            regionId, peerId, sourceId);
+        if (isLeader)
+            events?.Record(Kind.Merge, $"Region {sourceId} was merged into region {regionId}", regionId);
+    }
 
     public void MergePrepared(ulong regionId, ulong targetId) => log.Info(
         "TKA224 Region {RegionId} stops serving requests until it is merged into region {TargetId}", regionId, targetId);

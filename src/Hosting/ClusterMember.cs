@@ -35,6 +35,7 @@ internal sealed class ClusterMember(NodePlan plan)
         builder.AddHocon(plan.Config, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
         foreach (var setup in plan.Setups)
             builder.AddSetup(setup);
+        builder.AddSetup(new LogLevelGuard(_ => "the node runs in the actor system of an application, which sets the level itself"));
         AddSerializerCheck(builder, plan.Config);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
             builder.AddSetup(RemotingLog.WithoutLostConnections);

@@ -5,6 +5,7 @@ using Akka.Configuration;
 using Akka.Dispatch;
 using Akka.Event;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Actors.Nodes;
 using AkkaLevel = Akka.Event.LogLevel;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
@@ -35,6 +36,11 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         return ConfigurationFactory.ParseString(
             $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}");
     }
+
+    /// <summary>Returns a setup that refuses to make the log more verbose than the logger allows: it would drop the messages.</summary>
+    public static LogLevelGuard GuardFor(ILogger log) => new(level => log.IsEnabled(LevelOf(level))
+        ? null
+        : $"the node's application drops such messages. First enable the level {LevelOf(level)} for its logging category {Category}");
 
     protected override void OnReceive(object message)
     {

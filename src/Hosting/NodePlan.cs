@@ -1,6 +1,8 @@
 using Akka.Actor.Setup;
 using Akka.Configuration;
 using Akka.Serialization;
+using TiKvActors.Actors;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Grpc;
 
@@ -11,7 +13,7 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
 {
     private static readonly Config _withTls = ConfigurationFactory.ParseString("akka.remote.dot-netty.tcp.enable-ssl = on");
 
-    /// <summary>Adds what TLS and the ports for clients need.</summary>
+    /// <summary>Adds what TLS, the ports for clients and the node's reports need.</summary>
     /// <exception cref="ConfigurationException">A setting is out of range, or a port would have no TLS where it needs it.</exception>
     public static NodePlan Of(Config config, IEnumerable<Setup> setups)
     {
@@ -23,6 +25,9 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
             (config, setups) = (_withTls.WithFallback(config), setups.Append(tls.ForActors()));
         else if (grpc.Enabled)
             PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
+        var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)
+            .WithDefaults(TikvNodeOptions.Defaults).WithDefaults(_withTls).WithDefaults(JsonLogger.AkkaConfig);
+        setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeRecords()];
         return new NodePlan(config, grpc.Enabled ? [.. setups, grpc.Advertised] : [.. setups], grpc);
     }
 }

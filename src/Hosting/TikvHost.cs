@@ -131,10 +131,12 @@ internal sealed class TikvHost : IAsyncDisposable
         ConnectSessions();
     }
 
-    private static ActorSystem Create(NodePlan plan)
+    private static ActorSystem Create(NodePlan plan) => JsonLogger.CreateSystem(plan.Config, config => Create(plan, config));
+
+    private static ActorSystem Create(NodePlan plan, Config config)
     {
         var all = plan.Setups.Aggregate(
-            BootstrapSetup.Create().WithConfig(plan.Config).And(RemotingLog.WithoutLostConnections), (others, setup) => others.And(setup));
+            BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections), (others, setup) => others.And(setup));
         try
         {
             return ActorSystem.Create(TikvMembership.SystemName, all);

@@ -91,6 +91,9 @@ public sealed record TikvNodeOptions
     /// <summary>Settings that are parsed already. <see cref="Settings"/> overrides them.</summary>
     internal Config? Config { get; set; }
 
+    /// <summary>The configuration of a node whose options are all left as they are.</summary>
+    internal static Config Defaults => _known.Value;
+
     internal List<Func<ActorSystem, ITikvClient, Task>> ActorStarters { get; } = [];
 
     /// <summary>Starts actors of the application in the node's actor system, for example entities that live with their data.</summary>

@@ -118,7 +118,8 @@ public sealed class TikvService
     {
         await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
         _host = await (_startHost?.Invoke() ?? TikvHost.StartAsync(
-            _config, [.. _options.Setups, new NodeLogger.Target(_loggers)], StartActorsAsync)).ConfigureAwait(false);
+            _config, [.. _options.Setups, new NodeLogger.Target(_loggers), NodeLogger.GuardFor(_log)], StartActorsAsync))
+            .ConfigureAwait(false);
         _watching = StopApplicationWithAsync(_host);
         await StartActorsAsync().ConfigureAwait(false);
     }

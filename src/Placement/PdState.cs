@@ -193,6 +193,9 @@ internal sealed class PdState
 
     public IEnumerable<Store> Stores => _stores.All;
 
+    public IEnumerable<(Store Store, StoreCondition Condition)> StoreConditionsAt(TimeSpan now) =>
+        _stores.All.Select(store => (store, _stores.ConditionOf(store, now)));
+
     /// <summary>Whether PD is serving: it has started, and its release has not begun.</summary>
     public bool IsServing => _incarnations.IsServing;
 

@@ -15,7 +15,8 @@ internal interface IRegionEvents
     {
     }
 
-    void BecameLeader(ulong regionId, ulong peerId, ulong term)
+    /// <param name="isFirst">Whether the region is new, and has had no leader yet.</param>
+    void BecameLeader(ulong regionId, ulong peerId, ulong term, bool isFirst)
     {
     }
 
@@ -25,7 +26,7 @@ internal interface IRegionEvents
     }
 
     /// <param name="regionIds">The ids of all regions that resulted from the split.</param>
-    void RegionSplit(ulong regionId, ulong peerId, IReadOnlyCollection<ulong> regionIds)
+    void RegionSplit(ulong regionId, ulong peerId, IReadOnlyCollection<ulong> regionIds, bool isLeader)
     {
     }
 
@@ -49,7 +50,7 @@ internal interface IRegionEvents
     }
 
     /// <summary>The peer has taken over the range of another region.</summary>
-    void RegionMerged(ulong regionId, ulong peerId, ulong sourceId)
+    void RegionMerged(ulong regionId, ulong peerId, ulong sourceId, bool isLeader)
     {
     }
 

@@ -17,7 +17,7 @@ internal static class LockWaitInfo
     /// </param>
     public static async Task<GetLockWaitInfoResponse> RunAsync(PeerRouter? peers, TimeSpan patience)
     {
-        var waits = await Task.WhenAll((peers?.Peers ?? []).Select(p => WaitsAsync(p.Value, patience)));
+        var waits = await Task.WhenAll((peers?.PeersWithLockWaits ?? []).Select(peer => WaitsAsync(peer, patience)));
         return new GetLockWaitInfoResponse { Entries = { waits.SelectMany(w => w) } };
     }
 

@@ -1,5 +1,4 @@
 using Akka.Actor;
-using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;

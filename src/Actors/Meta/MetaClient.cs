@@ -26,7 +26,7 @@ internal sealed class MetaClient : IExtension
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
         _askTimeout = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
         PdJournal = new JournalWatch(() => Clock.Now);
-        _cache = new MemberCache(settings.Members, settings.DataDirectory, system.Log);
+        _cache = new MemberCache(settings.Members, settings.DataDirectory, LiveLog.Of(system, typeof(MemberCache)));
         if (settings.DataDirectory.Length == 0)
             Identity.SetGroup(0, []);
         _caller = system.SystemActorOf(Caller.Props(settings, _cache, Identity, self), "tikv-meta-client");

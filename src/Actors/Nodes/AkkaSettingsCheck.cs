@@ -12,8 +12,9 @@ namespace TiKvActors.Actors.Nodes;
 /// </summary>
 internal static class AkkaSettingsCheck
 {
+    public const string FrameSize = "akka.remote.dot-netty.tcp.maximum-frame-size";
+
     private const string AdapterBindings = "akka.persistence.journal-plugin-fallback.event-adapter-bindings";
-    private const string FrameSize = "akka.remote.dot-netty.tcp.maximum-frame-size";
 
     /// <exception cref="ConfigurationException">The actor system has such a setting; the message names it.</exception>
     public static void Run(ExtendedActorSystem system, TikvSettings settings)

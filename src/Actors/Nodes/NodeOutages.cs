@@ -6,19 +6,30 @@ namespace TiKvActors.Actors.Nodes;
 public static class NodeOutages
 {
     /// <summary>Returns the reasons why a node can't serve; empty if there is none.</summary>
-    public static IReadOnlyList<string> Of(TikvExtension node)
+    public static IReadOnlyList<string> Of(TikvExtension node) => [.. Find(node).Select(outage => outage.Reason)];
+
+    /// <summary>Returns the same reasons, each with what to do about it.</summary>
+    internal static IEnumerable<string> WithRemedies(TikvExtension node) =>
+        Find(node).Select(outage => $"{outage.Reason.TrimEnd('.')}. {outage.Remedy}");
+
+    private static List<(string Reason, string Remedy)> Find(TikvExtension node)
     {
-        var outages = new List<string>();
+        var outages = new List<(string, string)>();
         if (node.WhyClosed is { } failure)
-            outages.Add(failure);
+        {
+            outages.Add((failure, node.Damaged.IsCompleted
+                ? "The store stays closed: replace it (docs/operating/operations.md#replace-a-damaged-store)"
+                : "The store is closed, and tries to open again: check its disk, and the node's log"));
+        }
+
         if (node.Node?.Services?.Router is { Failed: > 0 and var failed, Serving: var serving } && failed >= serving)
-            outages.Add($"{failed} of the store's {failed + serving} replicas have failed and are restarting");
+            outages.Add(($"{failed} of the store's {failed + serving} replicas have failed and are restarting", "The node's log says why"));
         if (node.Broken.IsCompleted)
-            outages.Add("the process ran out of file descriptors while .NET loaded code, and must be restarted");
+            outages.Add(("the process ran out of file descriptors while .NET loaded code, and must be restarted", FileDescriptors.Remedy));
         if (FileDescriptors.AreExhausted())
-            outages.Add($"the process has no free file descriptors (limit {FileDescriptors.Limit})");
+            outages.Add(($"the process has no free file descriptors (limit {FileDescriptors.Limit})", FileDescriptors.Remedy));
         if (HeapWatch.OfProcess.IsNearlyFull())
-            outages.Add(HeapWatch.OfProcess.Description);
+            outages.Add((HeapWatch.OfProcess.Description, "Give the process more memory, or send it fewer or smaller requests"));
         return outages;
     }
 

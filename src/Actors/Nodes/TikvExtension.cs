@@ -4,6 +4,7 @@ using Akka.Cluster;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Monitoring.History;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
@@ -107,6 +108,9 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>Starts an actor for a layer above this one, next to the node's own actors, at <c>/user/tikv/{name}</c>.</summary>
     public void AddActor(Props props, string name) => Root.Tell(new TikvNode.AddActor(props, name), ActorRefs.NoSender);
+
+    /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
+    public EventLog Events => NodeRecords.Get(_system).Events;
 
     /// <summary>Null if the system is not a member of a cluster, or doesn't use the meta group.</summary>
     public TikvMembership? Membership { get; }
@@ -325,7 +329,7 @@ public sealed class TikvExtension : IExtension
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            _system.Log.EvidenceNotSaved(Settings.DataDirectory, e);
+            LiveLog.Of(_system, typeof(TikvExtension)).EvidenceNotSaved(Settings.DataDirectory, e);
         }
     }
 
@@ -350,7 +354,7 @@ public sealed class TikvExtension : IExtension
             }
             catch (AskTimeoutException)
             {
-                _system.Log.LeadersNotMoved(what, Settings.DataDirectory);
+                LiveLog.Of(_system, typeof(TikvExtension)).LeadersNotMoved(what, Settings.DataDirectory);
             }
         }
     }
@@ -360,7 +364,7 @@ public sealed class TikvExtension : IExtension
         if (HandsOver && Pd is { } pd
             && !await pd.GracefulStop(Settings.Pd.ReleaseTimeout + _handOverGrace, Placement.Pd.Release.Instance).ConfigureAwait(false))
         {
-            _system.Log.PdNotReleased(Address);
+            LiveLog.Of(_system, typeof(TikvExtension)).PdNotReleased(Address);
         }
 
         return Done.Instance;

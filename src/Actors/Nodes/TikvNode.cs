@@ -97,6 +97,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
 
     protected override void PreStart()
     {
+        Context.ActorOf(NodeEventWatch.Props(), "events");
+        Context.ActorOf(NodeMonitor.Props(_extension), NodePaths.MonitorName);
         if (_extension.Membership is not null)
             Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
         _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
@@ -220,7 +222,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
             MemberAcceptance = opened.MemberId is null ? Acceptance.Given : Acceptance.Awaited,
         };
-        Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, _extension.FreeSpace, _extension.Disk), "disk");
+        Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, _extension.FreeSpace, opened.Engines, _extension.Disk), "disk");
         Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
         if (opened.MemberId is { } member)
             node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");

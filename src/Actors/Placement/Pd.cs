@@ -93,6 +93,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly MetaClient _group = MetaClient.Get(Context.System);
     private readonly MonotonicClock _clock;
     private readonly TimestampOracle<TimestampCaller> _timestamps;
+    private readonly PdEvents _events = new(NodeRecords.Get(Context.System).Events);
     private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private readonly Meter _meter = new(Telemetry.MeterName);
@@ -200,6 +201,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void Serve()
     {
         _log.PdServes(_state.ClusterId, _state.Stores.Count(), _state.Regions.Count);
+        _events.Started(_settings.Config.Address, _state.StoreConditionsAt(_clock.Now));
         Warn();
         var window = _state.TimestampWindow;
         _timestamps.Start(window?.End ?? 0, TimeSpan.FromMilliseconds(window?.LeaseMillis ?? 0), _storedBy);
@@ -247,6 +249,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case Schedule:
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
+                _events.NoteStores(_state.StoreConditionsAt(_clock.Now));
                 break;
             case Continue { Rest: var rest }:
                 Answer(rest(_clock.Now));
@@ -328,6 +331,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             _endedOperators.Add(1, new("node", _settings.Config.Address), new("kind", ended.Goal.Kind), new("status", $"{ended.Status}"));
             _log.OperatorEnded(
                 ended.Goal.Kind, ended.Goal.RegionId, ended.Goal.Reason, $"{ended.Status}", ended.EndedAt - ended.Began, ended.Detail);
+            _events.OperatorEnded(ended);
         }
     }
 

@@ -1,5 +1,4 @@
 using Akka.Actor;
-using Akka.Event;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;

@@ -13,6 +13,7 @@ internal sealed class PeerRouter
     private readonly ConcurrentDictionary<IActorRef, PeerTicks> _ticking = new();
 
     private readonly ConcurrentDictionary<ulong, byte> _hasFailed = new();
+    private readonly ConcurrentDictionary<IActorRef, byte> _withLockWaits = new();
 
     /// <summary>The number of peers that serve.</summary>
     public int Serving => _peers.Count;
@@ -25,6 +26,9 @@ internal sealed class PeerRouter
     /// <summary>The peers that need the last tick of the store. Each is returned once.</summary>
     public IEnumerable<IActorRef> PeersToTick => _ticking.Where(p => p.Value.IsDue()).Select(p => p.Key);
 
+    /// <summary>The peers at which transactions wait for locks. They never hibernate.</summary>
+    public IEnumerable<IActorRef> PeersWithLockWaits => _withLockWaits.Keys;
+
     public IActorRef? Find(ulong regionId) => _peers.GetValueOrDefault(regionId);
 
     public void Add(ulong regionId, IActorRef peer) => _peers[regionId] = peer;
@@ -34,6 +38,15 @@ internal sealed class PeerRouter
         // Another peer of the region may have started in the meantime.
         _peers.TryRemove(KeyValuePair.Create(regionId, peer));
         StopTicks(peer);
+        NoteLockWaits(peer, hasWaits: false);
+    }
+
+    public void NoteLockWaits(IActorRef peer, bool hasWaits)
+    {
+        if (hasWaits)
+            _withLockWaits[peer] = 0;
+        else
+            _withLockWaits.TryRemove(peer, out _);
     }
 
     public void NoteFailure(ulong regionId) => _hasFailed[regionId] = 0;

@@ -1,5 +1,4 @@
 using Akka.Actor;
-using Akka.Event;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;

@@ -42,6 +42,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     private readonly IActorRef _applier;
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private readonly string _writerId = Guid.NewGuid().ToString();
+    private readonly RegionLog _events;
     private readonly PeerShell _shell;
     private long _lastSequenceNr;
     private bool _mustPump;
@@ -49,6 +50,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     /// <summary>Null until the peer serves.</summary>
     private PeerTicks? _ticks;
     private bool _getsTicks;
+    private bool _hasLockWaits;
 
     public RegionPeer(StoreServices services, PeerStart start)
     {
@@ -58,6 +60,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
+        _events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, services.StoreId);
         _shell = new PeerShell(this, start);
     }
 
@@ -146,6 +149,15 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
         PumpIfIdle();
         StartOrStopTicks();
+        NoteLockWaits();
+    }
+
+    /// <summary>Keeps the store's list of peers with lock waits true, so that a search for waits need not ask all peers.</summary>
+    private void NoteLockWaits()
+    {
+        var hasWaits = _shell.Peer?.Scheduler.WaitsForLocks.Count > 0;
+        if (hasWaits != _hasLockWaits)
+            _services.Router.NoteLockWaits(Self, _hasLockWaits = hasWaits);
     }
 
     private void StartOrStopTicks()
@@ -196,7 +208,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     StoreTicks IPeerHost.Ticks => _services.Ticks;
 
-    IRegionEvents IPeerHost.Events { get; } = new RegionLog(Context.GetLogger());
+    IRegionEvents IPeerHost.Events => _events;
 
     long IPeerHost.LastSequenceNr => _lastSequenceNr;
 

@@ -43,7 +43,7 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
         lock (_gate)
             _running = new Running(
                 self, members, new RegionLeaders(pd, _clock, settings.RetryInterval), new ShardMoves(settings.MoveTimeout), settings,
-                Logging.GetLogger(system, typeof(RegionLeaderAllocationStrategy)));
+                LiveLog.Of(system, typeof(RegionLeaderAllocationStrategy)));
     }
 
     public async Task<IActorRef> AllocateShard(

@@ -10,6 +10,7 @@ internal sealed class DiskState
     private volatile string? _full;
     private long _capacity;
     private long _available;
+    private long _used;
 
     /// <summary>The reason why no more data may be written, for people; null if there is enough space.</summary>
     public string? Full
@@ -31,6 +32,13 @@ internal sealed class DiskState
         get => Volatile.Read(ref _available);
         set => Volatile.Write(ref _available, value);
     }
+
+    /// <inheritdoc cref="StoreEngines.UsedBytes"/>
+    public long Used
+    {
+        get => Volatile.Read(ref _used);
+        set => Volatile.Write(ref _used, value);
+    }
 }
 
 /// <summary>
@@ -47,23 +55,27 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     private readonly string _directory;
     private readonly DiskSettings _settings;
     private readonly Func<string, long> _freeSpace;
+    private readonly StoreEngines _engines;
     private readonly DiskState _state;
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private bool _isFreeSpaceUnknown;
 
-    public DiskWatch(string directory, DiskSettings settings, Func<string, long> freeSpace, DiskState state)
+    public DiskWatch(string directory, DiskSettings settings, Func<string, long> freeSpace, StoreEngines engines, DiskState state)
     {
         _directory = directory;
         _settings = settings;
         _freeSpace = freeSpace;
+        _engines = engines;
         _state = state;
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
     /// <param name="freeSpace">Returns the free bytes on the disk that holds a directory.</param>
-    public static Props Props(string directory, DiskSettings settings, Func<string, long> freeSpace, DiskState state) =>
-        Akka.Actor.Props.Create(() => new DiskWatch(directory, settings, freeSpace, state)).WithDispatcher("tikv.dispatchers.slow");
+    public static Props Props(
+        string directory, DiskSettings settings, Func<string, long> freeSpace, StoreEngines engines, DiskState state) =>
+        Akka.Actor.Props.Create(() => new DiskWatch(directory, settings, freeSpace, engines, state))
+            .WithDispatcher("tikv.dispatchers.slow");
 
     protected override void PreStart()
     {
@@ -81,6 +93,7 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
 
     private void Measure()
     {
+        _state.Used = _engines.UsedBytes;
         long free;
         try
         {

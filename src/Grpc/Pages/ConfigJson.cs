@@ -1,10 +1,10 @@
 using System.Text.Json;
 using Akka.Configuration;
-using Akka.Configuration.Hocon;
+using TiKvActors.Actors;
 
 namespace TiKvActors.Grpc.Pages;
 
-/// <summary>Shows the settings in force, key by key, without passwords.</summary>
+/// <summary>Shows the settings in force, key by key, without secrets.</summary>
 public static class ConfigJson
 {
     public const string ContentType = "application/json";
@@ -18,29 +18,8 @@ public static class ConfigJson
         var keys = new SortedDictionary<string, object>(StringComparer.Ordinal);
         foreach (var (name, settings) in sections)
             keys.Add(name, settings);
-        foreach (var root in new[] { "akka", "tikv" })
-        {
-            foreach (var (key, value) in config.GetConfig(root).AsEnumerable())
-                Add(keys, $"{root}.{key}", value);
-        }
-
+        foreach (var (name, value) in ConfigValues.Of(config))
+            keys.TryAdd(name, ConfigValues.WithoutSecret(name, value));
         return JsonSerializer.Serialize(keys, _options);
     }
-
-    private static void Add(SortedDictionary<string, object> keys, string key, HoconValue value)
-    {
-        if (value.IsObject())
-        {
-            foreach (var (name, item) in value.GetObject().Items)
-                Add(keys, $"{key}.{name}", item);
-        }
-        else
-        {
-            // Where a key occurs twice, the first value is in force.
-            keys.TryAdd(key, key.Contains("password", StringComparison.Ordinal) ? "(not shown)" : Show(value));
-        }
-    }
-
-    private static string Show(HoconValue value) =>
-        value.IsArray() ? $"[{string.Join(", ", value.GetStringList())}]" : value.GetString() ?? "";
 }

@@ -87,6 +87,9 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ClusterChangeResponse> ChangeCluster(ClusterChangeRequest request, ServerCallContext context) =>
         AskNodeAsync<ClusterChangeResponse>("cluster", request, context);
 
+    public override Task<SetLogLevelResponse> SetLogLevel(SetLogLevelRequest request, ServerCallContext context) =>
+        AskNodeAsync<SetLogLevelResponse>("monitor", request, context);
+
     public override Task<SafeToStopResponse> CheckSafeToStop(SafeToStopRequest request, ServerCallContext context) =>
         AskNodeAsync<SafeToStopResponse>("cluster", request, context);
 

@@ -123,7 +123,7 @@ internal static class ClusterCommand
     private static Argument<string> Node() => new("NODE") { Description = "Address of the node (HOST:PORT), as 'show' lists it" };
 
     /// <summary>Returns the address under which the cluster knows a node.</summary>
-    private static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
+    public static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
     {
         var members = (await client.GetNodesAsync(cancellation)).Members.Select(m => m.Address).ToList();
         return members.Find(m => m == NetworkAddress.Normalize(given)) ?? await HostNames.FindAsync(given, members, cancellation)

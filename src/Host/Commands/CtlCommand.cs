@@ -19,6 +19,7 @@ internal static class CtlCommand
             OperatorCommand.Create(_common),
             SchedulerCommand.Create(_common, _keys),
             ConfigCommand.Create(_common),
+            LogLevelCommand.Create(_common),
             new PlacementCommand(_common, _keys).Create(),
             TimestampCommand.Create(_common),
             GcCommand.Create(_common),

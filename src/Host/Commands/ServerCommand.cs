@@ -83,9 +83,15 @@ internal static class ServerCommand
             Description = "Let other machines connect without TLS; anyone who reaches a port can then read and change everything "
                 + "(default: refuse to start)",
         };
+        var logFormat = new Option<string?>("--log-format")
+        {
+            Description = "Format of the log on standard output; json prints one object per line (default: text)",
+            HelpName = "text|json",
+        };
+        logFormat.AcceptOnlyFromAmong("text", "json");
         var command = new Command("server", Description)
         {
-            config, role, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, set,
+            config, role, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, logFormat, set,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -95,6 +101,7 @@ internal static class ServerCommand
                     ? [.. files.Select(f => f.FullName)]
                     : Split(SystemText.Variable("TKV_CONFIG")),
                 Settings = parsed.GetValue(set) ?? [],
+                LogFormat = parsed.GetValue(logFormat),
                 Roles = parsed.GetValue(role) ?? SystemText.Variable("TKV_ROLE"),
                 DataDirectory = parsed.GetValue(data)?.FullName ?? SystemText.Variable("TKV_DATA"),
                 ApiMode = parsed.GetValue(api) ?? SystemText.Variable("TKV_API"),

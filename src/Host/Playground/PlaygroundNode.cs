@@ -47,7 +47,10 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             return;
         try
         {
-            _host = await TikvHost.StartAsync(Node().ToConfig(), [new StatusPagesSetup(MetricsPage.Map)]);
+            IReadOnlyList<SettingSource> sources = [.. options.ReadSources(), new(SettingOrigins.Default, Defaults())];
+            _host = await TikvHost.StartAsync(
+                PlaygroundAddress.ManagementOf(number, options).AddTo(Node(UserSettings.Combine(sources)).ToConfig()),
+                [UserSettings.OriginsOf(sources), new StatusPagesSetup(MetricsPage.Map)]);
         }
         catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
         {
@@ -137,7 +140,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
     }
 
-    private TikvNodeOptions Node() => new()
+    private TikvNodeOptions Node(Config settings) => new()
     {
         Roles = number <= options.Pds ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
         DataDirectory = DirectoryOf(root, number),
@@ -150,9 +153,11 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
         ServesClients = options.HasGrpc ? null : false,
         ClientPortOffset = options.PortOffset + number - 1,
-        Config = options.ReadSettings().WithFallback(_overrides).WithFallback(ConfigurationFactory.ParseString(
-            string.Create(CultureInfo.InvariantCulture, $"tikv.resources.share = {1.0 / options.Stores}"))),
+        Config = settings,
     };
+
+    private Config Defaults() => _overrides.WithFallback(ConfigurationFactory.ParseString(
+        string.Create(CultureInfo.InvariantCulture, $"tikv.resources.share = {1.0 / options.Stores}")));
 
     // Log only what needs attention, because the user works in this terminal.
     private static readonly Config _overrides = ConfigurationFactory.ParseString("""

@@ -1,4 +1,5 @@
 using Akka.Configuration;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Playground;
@@ -37,7 +38,10 @@ public sealed record PlaygroundOptions
     public IReadOnlyList<string> Settings { get; init; } = [];
 
     /// <exception cref="CommandException">A setting or the file is invalid.</exception>
-    internal Config ReadSettings() => UserSettings.Combine(Settings, ConfigFile is null ? [] : [ConfigFile]);
+    internal Config ReadSettings() => UserSettings.Combine(ReadSources());
+
+    /// <inheritdoc cref="ReadSettings"/>
+    internal IReadOnlyList<SettingSource> ReadSources() => UserSettings.Sources(Settings, ConfigFile is null ? [] : [ConfigFile]);
 
     /// <summary>Whether each node has a management port, as a server has, unless its settings turn that off.</summary>
     public bool HasManagement { get; init; } = true;

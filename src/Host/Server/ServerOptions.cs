@@ -1,4 +1,5 @@
 using Akka.Configuration;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
@@ -22,11 +23,18 @@ internal sealed record ServerOptions
     private const string HostKey = $"{Tcp}.hostname";
     private const string DirectoryKey = "tikv.data-directory";
 
+    // The process runs nothing but this node.
+    private static readonly SettingSource _defaults =
+        new(SettingOrigins.Default, ConfigurationFactory.ParseString("tikv.resources.share = 1"));
+
     /// <summary>The configuration files. An earlier file wins over a later one.</summary>
     public IReadOnlyList<string> ConfigFiles { get; init; } = [];
 
     /// <summary>Single settings as <c>key=value</c>, in HOCON. They win over files.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
+
+    /// <summary>The format of the log, text or json; null for the one in the configuration.</summary>
+    public string? LogFormat { get; init; }
 
     public string? Roles { get; init; }
 
@@ -56,7 +64,8 @@ internal sealed record ServerOptions
     /// <exception cref="CorruptionException">The data directory is damaged.</exception>
     public TikvNodeOptions ToNode()
     {
-        var config = UserSettings.Combine(AllowsPlaintext ? ["tikv.allow-plaintext=on", .. Settings] : Settings, ConfigFiles);
+        IReadOnlyList<SettingSource> sources = [.. UserSettings.Sources(FlagsAsSettings().Concat(Settings), ConfigFiles), _defaults];
+        var config = UserSettings.Combine(sources);
         var roles = RolesIn(config);
         var given = Port ?? (config.HasPath(PortKey) ? config.ReadInt(PortKey) : DefaultPort);
         var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : new TikvNodeOptions().Host);
@@ -75,8 +84,8 @@ internal sealed record ServerOptions
             ServesClients = HasGrpc ? null : false,
             ClientPortOffset = PortOffset,
             AdvertisedHost = AdvertisedHost,
-            // The process runs nothing but this node.
-            Config = config.WithFallback(ConfigurationFactory.ParseString("tikv.resources.share = 1")),
+            Config = config,
+            Setups = { UserSettings.OriginsOf(sources) },
         };
     }
 
@@ -84,6 +93,14 @@ internal sealed record ServerOptions
     {
         var settings = ManagementSettings.From(node.Config ?? Config.Empty);
         return settings with { Port = settings.Port + PortOffset };
+    }
+
+    private IEnumerable<string> FlagsAsSettings()
+    {
+        if (AllowsPlaintext)
+            yield return "tikv.allow-plaintext=on";
+        if (LogFormat is not null)
+            yield return $"tikv.monitoring.log-format={LogFormat}";
     }
 
     private IReadOnlyCollection<string> RolesIn(Config config)

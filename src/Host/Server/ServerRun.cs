@@ -31,7 +31,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
             return;
         await CheckNameAsync(node, cancellation);
         var management = options.Management(node);
-        await using var host = await StartAsync(node);
+        await using var host = await StartAsync(node, management);
         await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management) : null;
         host.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
         try
@@ -40,7 +40,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
             {
                 if (host.Clients is { } clients)
                     await clients.Serving.WaitAsync(cancellation);
-                output.Line(Describe(watch.Elapsed, host, node, management) + Describe(host.Clients));
+                // A program that reads a log in JSON expects nothing else on standard output.
+                Action<string> print = JsonLogger.IsChosenIn(host.System.Settings.Config) ? output.Message : output.Line;
+                print(Describe(watch.Elapsed, host, node, management) + Describe(host.Clients));
                 output.Flush();
             }
 
@@ -108,11 +110,11 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
-    private static async Task<TikvHost> StartAsync(TikvNodeOptions node)
+    private static async Task<TikvHost> StartAsync(TikvNodeOptions node, ManagementSettings management)
     {
         try
         {
-            return await TikvHost.StartAsync(node.ToConfig(), [new StatusPagesSetup(MetricsPage.Map)]);
+            return await TikvHost.StartAsync(management.AddTo(node.ToConfig()), [.. node.Setups, new StatusPagesSetup(MetricsPage.Map)]);
         }
         catch (ArgumentException e)
         {

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Unicode;
 using Akka.Configuration;
 using Akka.Configuration.Hocon;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Hosting;
 
@@ -17,8 +18,19 @@ internal static class UserSettings
     /// <summary>Returns the settings of --set and --config. Single settings win over files, and an earlier file over a later one.</summary>
     /// <param name="settings">Each of the form <c>key=value</c>.</param>
     /// <exception cref="CommandException">A setting or file is invalid, or has an unknown name under <c>tikv</c>.</exception>
-    public static Config Combine(IReadOnlyList<string> settings, IReadOnlyList<string> files) =>
-        settings.Select(ParseSetting).Concat(files.Select(Read)).Aggregate(Config.Empty, (all, next) => all.WithFallback(next));
+    public static IReadOnlyList<SettingSource> Sources(IEnumerable<string> settings, IEnumerable<string> files) =>
+    [
+        .. settings.Select(setting => new SettingSource(SettingOrigins.CommandLine, ParseSetting(setting))),
+        .. files.Select(file => new SettingSource(Path.GetFileName(file), Read(file))),
+    ];
+
+    /// <summary>Returns the settings of all sources. An earlier source wins over a later one.</summary>
+    public static Config Combine(IEnumerable<SettingSource> sources) =>
+        sources.Aggregate(Config.Empty, (all, next) => all.WithFallback(next.Config));
+
+    /// <summary>Returns the setup that tells a node of this program where its settings come from.</summary>
+    public static SettingOrigins OriginsOf(IReadOnlyList<SettingSource> sources) =>
+        new SettingOrigins(sources, SettingOrigins.CommandLine).WithDefaults(ManagementSettings.Reference());
 
     private static Config ParseSetting(string setting)
     {

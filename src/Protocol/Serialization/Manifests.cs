@@ -244,6 +244,11 @@ public static class Manifests
         ("cR", ReplicaSurveyRequest.Descriptor),
         ("cRr", ReplicaSurveyResponse.Descriptor),
 
+        ("nR", NodeReportRequest.Descriptor),
+        ("nRr", NodeReport.Descriptor),
+        ("nL", SetLogLevelRequest.Descriptor),
+        ("nLr", SetLogLevelResponse.Descriptor),
+
         ("eM", MoveShardsRequest.Descriptor),
         ("eMr", MoveShardsResponse.Descriptor),
 

@@ -93,7 +93,7 @@ internal sealed partial class PeerShell
         _host.Ranges.Merge(merge.Source.Id, merge.Region);
         _failPoints.Hit(MergeFailPoints.MergeOwned);
         _host.RegionMerged(merge.Source, merge.PreparedAt);
-        _host.Events.RegionMerged(_start.RegionId, _start.Self.Id, merge.Source.Id);
+        _host.Events.RegionMerged(_start.RegionId, _start.Self.Id, merge.Source.Id, _peer.IsLeader);
     }
 
     /// <summary>

@@ -104,7 +104,7 @@ internal sealed partial class PeerShell
         _host.Counters.SetLed(_start.RegionId, _wasLeader);
         if (!_wasLeader)
             return;
-        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term);
+        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term, isFirst: _peer.AppliedIndex <= RegionState.InitialLogIndex);
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
         MeasureIfDue();
@@ -113,7 +113,7 @@ internal sealed partial class PeerShell
     private void OnSplit(SplitTask split)
     {
         StartCreated(split.Derived, split.Created, split.Campaign);
-        _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)]);
+        _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)], isLeader: split.Campaign);
         if (split.Campaign)
             _host.TellPd(new ReportBatchSplitRequest { Header = PdHeader(), Regions = { split.Regions } });
     }

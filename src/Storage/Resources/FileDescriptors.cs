@@ -37,6 +37,21 @@ public static partial class FileDescriptors
     /// <summary>The number of connections that the process has refused.</summary>
     public static long RefusedConnections => Volatile.Read(ref _refusedConnections);
 
+    /// <summary>Returns the number of the process's open files and connections; 0 if the system doesn't list them.</summary>
+    public static long CountOpen()
+    {
+        var folder = OperatingSystem.IsLinux() ? "/proc/self/fd" : "/dev/fd";
+        try
+        {
+            return OperatingSystem.IsWindows() ? 0 : Directory.EnumerateFileSystemEntries(folder).LongCount();
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // Reading the list takes a descriptor, too.
+            return IsCauseOf(e) ? Limit : 0;
+        }
+    }
+
     /// <summary>Returns whether a new connection may stay open. If not, it counts as refused.</summary>
     public static bool Admit(Socket accepted, ConnectionKind kind)
     {

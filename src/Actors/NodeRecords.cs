@@ -1,0 +1,30 @@
+using Akka.Actor;
+using Akka.Actor.Setup;
+using Akka.Event;
+using TiKvActors.Monitoring.History;
+
+namespace TiKvActors.Actors;
+
+/// <summary>
+/// What a node remembers about itself: its history, its events, and a changed log level. A host that restarts the node's actor system keeps
+/// them by passing the same instance as a setup to each system. Thread-safe.
+/// </summary>
+public sealed class NodeRecords : Setup, IExtension
+{
+    internal long StartedMillis { get; } = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+
+    internal NodeHistory History { get; } = new();
+
+    internal EventLog Events { get; } = new(TimeProvider.System);
+
+    /// <summary>The level that an administrator has chosen; null for the configured one. Only the node's monitor uses it.</summary>
+    internal LogLevel? ChosenLogLevel { get; set; }
+
+    internal static NodeRecords Get(ActorSystem system) => system.WithExtension<NodeRecords, Provider>();
+
+    internal sealed class Provider : ExtensionIdProvider<NodeRecords>
+    {
+        public override NodeRecords CreateExtension(ExtendedActorSystem system) =>
+            system.Settings.Setup.Get<NodeRecords>() is { HasValue: true } given ? given.Value : new NodeRecords();
+    }
+}

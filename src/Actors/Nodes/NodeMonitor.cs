@@ -1,0 +1,150 @@
+using System.Diagnostics;
+using Akka.Actor;
+using Akka.Cluster;
+using Akka.Event;
+using TiKvActors.Actors.Membership;
+using TiKvActors.Monitoring.History;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>
+/// <c>/user/tikv/monitor</c>: samples the node's figures, answers <see cref="NodeReportRequest"/>, and changes the log level. It runs on
+/// every node, whether the engines are open or not, and needs neither PD nor other nodes.
+/// </summary>
+internal sealed class NodeMonitor : UntypedActor, IWithTimers
+{
+    private sealed class TakeSample
+    {
+        public static readonly TakeSample Instance = new();
+    }
+
+    /// <summary>How long another node may take to answer.</summary>
+    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(2);
+
+    /// <summary>How often round trips are measured while nobody asks for reports, and at most while somebody does.</summary>
+    private static readonly TimeSpan _idleProbeInterval = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _busyProbeInterval = TimeSpan.FromSeconds(1);
+
+    private readonly TikvExtension _tikv;
+    private readonly NodeRecords _records = NodeRecords.Get(Context.System);
+    private readonly Cluster? _cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
+    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly RoundTrips _roundTrips;
+    private readonly NodeReporter _reporter;
+    private long _sampledAt = Stopwatch.GetTimestamp();
+    private TimeSpan _cpuTime = Environment.CpuUsage.TotalTime;
+
+    /// <summary>The store's id, which stays known while the engines are closed.</summary>
+    private ulong _storeId;
+
+    public NodeMonitor(TikvExtension tikv)
+    {
+        var system = Context.System;
+        _tikv = tikv;
+        _roundTrips = new RoundTrips(address => MonitorAt(system, address).Ask<ActorIdentity>(new Identify(null), _patience));
+        _reporter = new NodeReporter(system, tikv, _roundTrips);
+    }
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    private static long Now => TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+
+    public static Props Props(TikvExtension tikv) => Akka.Actor.Props.Create(() => new NodeMonitor(tikv));
+
+    protected override void PreStart()
+    {
+        if (_records.ChosenLogLevel is { } level)
+            Context.System.EventStream.SetLogLevel(level);
+        ScheduleSample();
+    }
+
+    protected override void OnReceive(object message)
+    {
+        _storeId = _tikv.Node?.Services?.StoreId ?? _storeId;
+        switch (message)
+        {
+            case TakeSample:
+                _records.History.Add(Sample());
+                _roundTrips.Refresh(OtherMembers(), _idleProbeInterval);
+                ScheduleSample();
+                break;
+            case NodeReportRequest request:
+                _roundTrips.Refresh(OtherMembers(), _busyProbeInterval);
+                _reporter.ReportAsync(request, _storeId).PipeTo(Sender);
+                break;
+            case SetLogLevelRequest request when request.Address.Length == 0 || NetworkAddress.Normalize(request.Address) == _tikv.Address:
+                Sender.Tell(new SetLogLevelResponse { Error = SetLogLevel(request.Level) });
+                break;
+            case SetLogLevelRequest request:
+                Forward(NetworkAddress.Normalize(request.Address), request.Level);
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void ScheduleSample() => Timers.StartSingleTimer(nameof(TakeSample), TakeSample.Instance, NodeHistory.UntilNext(Now));
+
+    private NodeSample Sample()
+    {
+        var (at, cpuTime) = (Stopwatch.GetTimestamp(), Environment.CpuUsage.TotalTime);
+        var sample = new NodeSample
+        {
+            EndMillis = NodeHistory.EndAt(Now),
+            Millis = (uint)Math.Max(1, Stopwatch.GetElapsedTime(_sampledAt, at).TotalMilliseconds),
+            UsedBytes = (ulong)_tikv.Disk.Used,
+            AvailableBytes = (ulong)_tikv.Disk.Available,
+            Leaders = (uint)_tikv.Counters.Leaders,
+            CpuMicros = (ulong)(cpuTime - _cpuTime).TotalMicroseconds,
+            MemoryBytes = (ulong)Environment.WorkingSet,
+        };
+        (_sampledAt, _cpuTime) = (at, cpuTime);
+        _tikv.RequestMonitor.TakeSample(sample);
+        return sample;
+    }
+
+    private List<ClusterMember> OtherMembers() =>
+        _cluster is null ? [] : [.. ClusterAdministration.State(_cluster).Members.Where(m => m.Address != _tikv.Address)];
+
+    /// <returns>Why the level has not changed; empty if it has.</returns>
+    private string SetLogLevel(string name)
+    {
+        LogLevel? wanted = name.ToUpperInvariant() is "DEBUG" or "INFO" or "WARNING" or "ERROR" ? Logging.LogLevelFor(name) : null;
+        if (wanted is not { } level)
+            return $"\"{Quoted(name)}\" is not a log level: use debug, info, warning or error";
+        if (Context.System.Settings.Setup.Get<LogLevelGuard>() is { HasValue: true } guard && guard.Value.WhyNot(level) is { } why)
+            return $"the log level of {_tikv.Address} cannot be changed to {NodeReporter.NameOf(level)}: {why}";
+        var before = Context.System.EventStream.LogLevel;
+        if (level == before)
+            return "";
+        // The message is logged while the more verbose of the two levels is in force.
+        if (level > before)
+            _log.LogLevelChanged(NodeReporter.NameOf(level));
+        Context.System.EventStream.SetLogLevel(level);
+        if (level < before)
+            _log.LogLevelChanged(NodeReporter.NameOf(level));
+        _records.ChosenLogLevel = level;
+        _records.Events.Record(NodeEvent.Types.Kind.Action, $"The log level of {_tikv.Address} was set to {NodeReporter.NameOf(level)}");
+        return "";
+    }
+
+    private void Forward(string address, string level)
+    {
+        if (!OtherMembers().Any(m => m.Address == address && !m.Unreachable))
+        {
+            Sender.Tell(new SetLogLevelResponse { Error = $"{Quoted(address)} is not a reachable member of the cluster" });
+            return;
+        }
+
+        MonitorAt(Context.System, address).Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _patience).PipeTo(
+            Sender, failure: _ => new SetLogLevelResponse { Error = $"{address} does not answer, so its log level may not have changed" });
+    }
+
+    /// <summary>Shortens a text from a request, so that a message that repeats it can be sent.</summary>
+    private static string Quoted(string text) => ReportSize.Shorten(text, 300);
+
+    private static ActorSelection MonitorAt(ActorSystem system, string address) =>
+        system.ActorSelection(NodePaths.UserActor(system, address, NodePaths.MonitorName));
+}

@@ -1,0 +1,156 @@
+using System.Reflection;
+using Akka.Actor;
+using Akka.Cluster;
+using Akka.Cluster.Sharding;
+using Akka.Event;
+using Google.Protobuf;
+using TiKvActors.Actors.Gateway;
+using TiKvActors.Monitoring.History;
+using TiKvActors.Protocol;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>Puts a node's reports together, on the thread pool. Thread-safe.</summary>
+internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, RoundTrips roundTrips)
+{
+    private const int MaxBytes = 1 << 20;
+    private const int MaxLockWaits = 1000;
+    private const int MaxKeyBytes = 256;
+    private const int MaxErrorLength = 1000;
+
+    /// <summary>How long a report waits for peers and shards of this node. Those that take longer are left out.</summary>
+    private static readonly TimeSpan _patience = TimeSpan.FromMilliseconds(500);
+
+    private readonly NodeRecords _records = NodeRecords.Get(system);
+
+    private readonly Lazy<IReadOnlyList<NodeSetting>> _settings = new(
+        () => NodeSettingList.Of(
+            system.Settings.Config,
+            system.Settings.Setup.Get<SettingOrigins>() is { HasValue: true } given ? given.Value : SettingOrigins.OfApplication));
+
+    /// <summary>Returns the name of a level as reports and requests have it.</summary>
+    public static string NameOf(LogLevel level) => level.StringFor().ToLowerInvariant();
+
+    /// <summary>Returns a report that fits into a frame of remoting. A failure is returned in <see cref="NodeReport.Error"/>.</summary>
+    public async Task<NodeReport> ReportAsync(NodeReportRequest request, ulong storeId)
+    {
+        try
+        {
+            return await Task.Run(() => BuildAsync(request, storeId)).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            var error = ReportSize.Shorten($"the node cannot make its report: {e.Message}", MaxErrorLength);
+            return new NodeReport { Address = tikv.Address, StoreId = storeId, Error = error };
+        }
+    }
+
+    private async Task<NodeReport> BuildAsync(NodeReportRequest request, ulong storeId)
+    {
+        var lockWaits = request.WithLockWaits ? LockWaitsAsync() : Task.FromResult<IEnumerable<WaitingTransaction>>([]);
+        var shards = request.WithShards ? ShardsAsync() : Task.FromResult<IEnumerable<EntityShards>>([]);
+        var report = new NodeReport
+        {
+            Address = tikv.Address,
+            StoreId = storeId,
+            Roles = { Roles() },
+            Version = typeof(NodeReporter).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion,
+            StartedMillis = _records.StartedMillis,
+            Problems = { Problems() },
+            Resources = Resources(),
+            LogLevel = NameOf(system.EventStream.LogLevel),
+            RoundTrips = { roundTrips.Read() },
+            Samples = { _records.History.Read(request.HistorySeconds, request.StepSeconds) },
+        };
+        if (request.WithSlowRequests)
+            report.SlowRequests.AddRange(tikv.RequestMonitor.SlowRequests());
+        if (request.WithEvents)
+            report.Events.AddRange(_records.Events.Read());
+        if (request.WithSettings)
+            report.Settings.AddRange(_settings.Value.Select(setting => setting.Clone()));
+        report.LockWaits.AddRange(await lockWaits.ConfigureAwait(false));
+        report.Shards.AddRange(await shards.ConfigureAwait(false));
+        // The other half of the frame is more than enough for the envelope.
+        var frame = system.Settings.Config.GetByteSize(AkkaSettingsCheck.FrameSize, null) ?? long.MaxValue;
+        ReportSize.Fit(report, (int)Math.Min(MaxBytes, frame / 2));
+        report.TimeMillis = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+        return report;
+    }
+
+    private IEnumerable<string> Roles() => system.Settings.HasCluster
+        ? Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal)
+        : new[] { tikv.Settings.PdEnabled ? PdSingleton.Role : null, tikv.Settings.StoreEnabled ? "store" : null }.OfType<string>();
+
+    private IEnumerable<string> Problems()
+    {
+        if (tikv.Removed is { IsCompletedSuccessfully: true } removed)
+            yield return removed.Result;
+        foreach (var outage in NodeOutages.WithRemedies(tikv))
+            yield return outage;
+        foreach (var refusal in tikv.Refusals)
+            yield return refusal;
+        if (tikv.Membership?.Obstacle is { Length: > 0 } obstacle)
+            yield return $"the node is not a member of the cluster: {obstacle}";
+        if (tikv.Disk.Full is { } full)
+            yield return $"the store refuses new data, because {full}. Free some space, or add a store";
+        if (tikv.Engines?.Data.Damage is { } damage)
+            yield return $"a table file is damaged: {damage}. Replace the store (docs/operating/operations.md#replace-a-damaged-store)";
+        else if (tikv.Counters.DamagedReplicas is > 0 and var damaged)
+            yield return $"{damaged} of the store's replicas are damaged. PD replaces them; then replace the store";
+        foreach (var warning in NodeOutages.Warnings())
+            yield return $"{warning}. {FileDescriptors.Remedy}";
+    }
+
+    private NodeResources Resources()
+    {
+        var limits = ProcessLimits.Read();
+        return new NodeResources
+        {
+            DiskBytes = (ulong)tikv.Disk.Capacity,
+            AvailableBytes = (ulong)tikv.Disk.Available,
+            UsedBytes = (ulong)tikv.Disk.Used,
+            MemoryBytes = (ulong)Environment.WorkingSet,
+            MemoryLimitBytes = (ulong)limits.MemoryBytes,
+            OpenFiles = (uint)FileDescriptors.CountOpen(),
+            OpenFilesLimit = limits.Descriptors == int.MaxValue ? 0 : (uint)limits.Descriptors,
+            Cores = (uint)Environment.ProcessorCount,
+            ProcessId = (ulong)Environment.ProcessId,
+        };
+    }
+
+    private async Task<IEnumerable<WaitingTransaction>> LockWaitsAsync()
+    {
+        var waits = await LockWaitInfo.RunAsync(tikv.Node?.Services?.Router, _patience).ConfigureAwait(false);
+        return waits.Entries.OrderByDescending(w => w.WaitTime).Take(MaxLockWaits).Select(w => new WaitingTransaction
+        {
+            WaitingTs = w.Txn,
+            HolderTs = w.WaitForTxn,
+            Key = w.Key.Length <= MaxKeyBytes ? w.Key : ByteString.CopyFrom(w.Key.Span[..MaxKeyBytes]),
+            WaitedMillis = w.WaitTime,
+        });
+    }
+
+    private async Task<IEnumerable<EntityShards>> ShardsAsync()
+    {
+        // Asking for the extension would start it.
+        if (!system.HasExtension<ClusterSharding>())
+            return [];
+        var sharding = ClusterSharding.Get(system);
+        var types = sharding.ShardTypeNames.Order(StringComparer.Ordinal).Select(type => ShardsAsync(type, sharding.ShardRegion(type)));
+        return (await Task.WhenAll(types).ConfigureAwait(false)).OfType<EntityShards>();
+    }
+
+    private static async Task<EntityShards?> ShardsAsync(string typeName, IActorRef region)
+    {
+        try
+        {
+            var shards = (await region.Ask<ShardRegionStats>(GetShardRegionStats.Instance, _patience).ConfigureAwait(false)).Stats;
+            return new EntityShards { TypeName = typeName, Shards = (uint)shards.Count, Entities = (uint)shards.Values.Sum() };
+        }
+        catch (AskTimeoutException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,72 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using Akka.Configuration;
+using Akka.Persistence;
+using TiKvActors.Monitoring.History;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>Lists a node's settings: all under <c>tikv</c>, and those under <c>akka</c> that differ from Akka's defaults.</summary>
+internal static class NodeSettingList
+{
+    private const int MaxValueLength = 2000;
+    private const string Tcp = "akka.remote.dot-netty.tcp";
+
+    /// <summary>The beginnings of the names of settings that may differ between the nodes of a healthy cluster.</summary>
+    private static readonly string[] _perNode =
+    [
+        // Addresses, ports and files.
+        $"{Tcp}.hostname", $"{Tcp}.port", $"{Tcp}.public-", $"{Tcp}.dns-use-ipv6", $"{Tcp}.ssl.certificate.",
+        "tikv.grpc.host", "tikv.grpc.port", "tikv.grpc.pd-port", "tikv.grpc.status-port", "tikv.grpc.advertised-",
+        "tikv.pd.endpoint", "tikv.data-directory", "tikv.tls.",
+
+        // What follows from the node's roles, its place and its machine.
+        "akka.cluster.roles", "akka.cluster.failure-detector.implementation-class", "tikv.pd.enabled", "tikv.store.enabled",
+        "tikv.store.labels", "tikv.resources.",
+
+        // Only a new cluster uses these, so nodes that were added later have other values.
+        "tikv.meta.members", "tikv.pd.initial-stores", "tikv.pd.api-version",
+
+        // A node in an application has no management port, and logs as the application does.
+        "tikv.management.", "akka.loggers", "akka.loglevel", "akka.stdout-logger-class", "tikv.monitoring.log-format",
+    ];
+
+    private static readonly ConcurrentDictionary<Assembly, (string Name, string Value)[]> _defaults = new();
+
+    public static IReadOnlyList<NodeSetting> Of(Config config, SettingOrigins origins)
+    {
+        var ofAkka = AkkaDefaults();
+        var sources = origins.WithDefaults(TikvSettings.Reference()).Sources
+            .Select(source => (source.Origin, Values: ConfigValues.Of(source.Config))).ToList();
+        return
+        [
+            .. ConfigValues.Of(config).Where(s => !ofAkka.Contains((s.Key, s.Value))).Select(s => new NodeSetting
+            {
+                Name = s.Key,
+                Value = ReportSize.Shorten(ConfigValues.WithoutSecret(s.Key, s.Value), MaxValueLength),
+                Origin = sources.Find(source => source.Values.GetValueOrDefault(s.Key) == s.Value).Origin ?? origins.Other,
+                IsPerNode = _perNode.Any(start => s.Key.StartsWith(start, StringComparison.Ordinal)),
+            }),
+        ];
+    }
+
+    /// <summary>
+    /// Returns the defaults of all loaded parts of Akka. Each part adds its own to the configuration when it is first used, so nodes with
+    /// different roles have different ones.
+    /// </summary>
+    private static HashSet<(string Name, string Value)> AkkaDefaults() =>
+    [
+        // The node's own defaults name settings of Akka.Persistence, even if the node never loads it.
+        .. AppDomain.CurrentDomain.GetAssemblies().Append(typeof(Eventsourced).Assembly)
+            .Where(a => !a.IsDynamic && a.GetName().Name?.Split('.') is ["Akka", ..] and not [_, "TestKit", ..])
+            .SelectMany(a => _defaults.GetOrAdd(a, DefaultsIn)),
+    ];
+
+    private static (string Name, string Value)[] DefaultsIn(Assembly assembly) =>
+    [
+        .. assembly.GetManifestResourceNames().Where(name => name.EndsWith(".conf", StringComparison.Ordinal))
+            .SelectMany(name => ConfigValues.Of(ConfigurationFactory.FromResource(name, assembly)))
+            .Select(setting => (setting.Key, setting.Value)),
+    ];
+}

@@ -1,0 +1,32 @@
+using Akka.Actor.Setup;
+using Akka.Configuration;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>
+/// A setup of a node's actor system that says where its settings come from. A setting's origin is the first source that has the value in
+/// force. The library's own defaults are the last source.
+/// </summary>
+/// <param name="sources">The parts from which the configuration was put together, the strongest first.</param>
+/// <param name="other">The origin of values that no source has, because the host has computed them from its options.</param>
+public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string other) : Setup
+{
+    public const string Default = "default";
+    public const string CommandLine = "command line";
+    public const string Application = "application";
+
+    /// <summary>The origins in an application: whatever is no default comes from the application.</summary>
+    public static SettingOrigins OfApplication { get; } = new([], Application);
+
+    internal IReadOnlyList<SettingSource> Sources => sources;
+
+    internal string Other => other;
+
+    /// <summary>Returns these origins with further defaults, which are weaker than all sources so far.</summary>
+    public SettingOrigins WithDefaults(Config defaults) => new([.. sources, new SettingSource(Default, defaults)], other);
+}
+
+/// <summary>A part of a node's configuration.</summary>
+/// <param name="Origin">The name of a file, or a constant of <see cref="SettingOrigins"/>.</param>
+/// <param name="Config">The settings that come from there.</param>
+public sealed record SettingSource(string Origin, Config Config);
