@@ -52,6 +52,8 @@ public sealed class MergeTests
         }
 
         Assert.Equal(failAt is null ? 0 : 1, Math.Min(hits, 1));
+        if (failAt is null)
+            Assert.Single(cluster.Nodes.SelectMany(n => n.Tikv.Events.Read()), e => e.Kind == NodeEvent.Types.Kind.Merge);
         await cluster.AllReplicasAreEqualAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();
         await Eventually.TrueAsync(async () => (await cluster.Client.RegionsAsync()).Count == 1, "PD knows one region");

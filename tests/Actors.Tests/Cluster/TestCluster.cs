@@ -60,6 +60,9 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
+    public Task<Protocol.NodeReport> ReportAsync(TestNode node, Protocol.NodeReportRequest request) =>
+        Client.Selection(node, "monitor").Ask<Protocol.NodeReport>(request, TimeSpan.FromSeconds(30));
+
     /// <summary>Waits until a peer leads the region of a raw key, and returns that peer's status and its node.</summary>
     public Task<Leadership> LeaderOfAsync(string key) => LeaderOfAsync(TestClient.RegionKey(key));
 

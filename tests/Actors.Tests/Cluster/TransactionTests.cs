@@ -109,6 +109,22 @@ public sealed class TransactionTests(ThreeNodes shared)
     }
 
     [Fact]
+    public async Task Report_of_the_node_lists_a_waiting_transaction_until_its_wait_ends()
+    {
+        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        Assert.Empty((await LockAsync(first, "k")).Errors);
+        var (waiting, node) = (LockAsync(second, "k"), (await _cluster.LeaderOfAsync(RegionKey)).Node);
+        var wait = await Eventually.NotNullAsync(
+            async () => (await _cluster.ReportAsync(node, new NodeReportRequest { WithLockWaits = true })).LockWaits.SingleOrDefault(),
+            "the second one waits");
+        Assert.Equal((second, first, Key("k")), (wait.WaitingTs, wait.HolderTs, wait.Key));
+        Assert.Single(node.Tikv.Node!.Services!.Router.PeersWithLockWaits);
+        await UnlockAsync(first, "k");
+        await waiting;
+        await Eventually.TrueAsync(() => !node.Tikv.Node!.Services!.Router.PeersWithLockWaits.Any(), "no peer has to be asked");
+    }
+
+    [Fact]
     public async Task Waiting_transaction_is_told_to_retry_when_the_lock_is_released_without_a_write()
     {
         var (first, second) = (await TimestampAsync(), await TimestampAsync());

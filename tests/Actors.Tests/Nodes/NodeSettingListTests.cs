@@ -1,0 +1,57 @@
+using Akka.Configuration;
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Tests.Nodes;
+
+public sealed class NodeSettingListTests
+{
+    [Fact]
+    public void Origin_is_the_strongest_source_that_has_the_value_in_force()
+    {
+        var settings = List(
+            computed: "tikv.data-directory = here, tikv.pd.endpoint = \"a:2\"",
+            flags: "tikv.store.appliers = 5",
+            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }, tikv.pd.endpoint = \"a:1\"");
+        Assert.Equal(("5", "command line", false), Of("tikv.store.appliers"));
+        Assert.Equal(("3", "my.conf", false), Of("tikv.store.scan-readers"));
+        Assert.Equal(("2", "my.conf", false), Of("tikv.store.point-readers"));
+        Assert.Equal(("96 MiB", "default", false), Of("tikv.region.split-size"));
+        Assert.Equal(("here", "application", true), Of("tikv.data-directory"));
+        Assert.Equal(("a:2", "application", true), Of("tikv.pd.endpoint"));
+
+        (string, string, bool) Of(string name) => (settings[name].Value, settings[name].Origin, settings[name].IsPerNode);
+    }
+
+    [Fact]
+    public void Setting_of_Akka_is_listed_only_if_it_differs_from_its_default()
+    {
+        var settings = List(file: "akka { actor.creation-timeout = 7s, loglevel = INFO }");
+        Assert.Equal("my.conf", settings["akka.actor.creation-timeout"].Origin);
+        Assert.Equal("default", settings["akka.scheduler.tick-duration"].Origin);
+        Assert.DoesNotContain("akka.loglevel", settings);
+        Assert.DoesNotContain("akka.actor.ask-timeout", settings);
+        Assert.DoesNotContain("akka.cluster.sharding.buffer-size", settings);
+    }
+
+    [Theory]
+    [InlineData("akka.remote.dot-netty.tcp.ssl.certificate.password", "hunter2")]
+    [InlineData("akka.persistence.journal.sql.connection-string", "Host=a;Password=hunter2")]
+    [InlineData("akka.discovery.cloud.Client-Secret", "hunter2")]
+    [InlineData("tikv.monitoring.otlp-endpoint", "https://me:hunter2@collector:4317")]
+    [InlineData("tikv.monitoring.otlp-endpoint", "https://collector/v1/traces?key=hunter2")]
+    public void Secret_is_replaced(string name, string value)
+    {
+        var setting = List(file: $"{name} = \"{value}\"")[name];
+        Assert.Equal(("(not shown)", "my.conf"), (setting.Value, setting.Origin));
+    }
+
+    private static Dictionary<string, NodeSetting> List(string computed = "", string flags = "", string file = "")
+    {
+        var (given, read) = (ConfigurationFactory.ParseString(flags), ConfigurationFactory.ParseString(file));
+        var config = ConfigurationFactory.ParseString(computed).WithFallback(given).WithFallback(read)
+            .WithFallback(TikvSettings.Reference()).WithFallback(ConfigurationFactory.Default());
+        var origins = new SettingOrigins([new(SettingOrigins.CommandLine, given), new("my.conf", read)], SettingOrigins.Application);
+        return NodeSettingList.Of(config, origins).ToDictionary(setting => setting.Name);
+    }
+}
