@@ -1,4 +1,5 @@
 using Akka.Actor;
+using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
