@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Protocol;
+using TiKvActors.Regions;
 using TiKvActors.Storage;
 using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 
@@ -64,7 +65,7 @@ public sealed class NodeReportTests(ThreeNodes shared)
         Assert.Equal(winner.Node, Assert.Single(await EventsAsync(e => e.Text == text)).Node);
         Assert.DoesNotContain(
             await EventsAsync(e => e.Kind == Kind.Election && e.RegionId == id),
-            e => e.Event.Text.EndsWith($"term {Regions.RegionState.InitialLogTerm + 1}", StringComparison.Ordinal));
+            e => e.Event.Text.EndsWith($"term {RegionState.InitialLogTerm + 1}", StringComparison.Ordinal));
     }
 
     [Fact]
