@@ -35,7 +35,7 @@ public class DependencyTests
     [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf")]
     [InlineData(
         "TiKvActors.Grpc",
-        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
+        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "TiKvActors.Monitoring",
         "Google.Protobuf", "Akka", "Akka.Cluster", "Grpc.Core.Api", "Grpc.Net.Client", "Grpc.Net.Common", "Grpc.AspNetCore.Server",
         "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection")]
     [InlineData(

@@ -76,13 +76,16 @@ public sealed class TikvMembership : IExtension
         internal set => _obstacle = value;
     }
 
+    /// <summary>The host:port of each member of the meta group, as far as this node knows them.</summary>
+    public IReadOnlyList<string> PdNodes => [.. _group.Members.Select(m => m.Address)];
+
     /// <summary>Names the PD nodes that this node's cluster lacks or can't reach.</summary>
     public IReadOnlyList<string> Warnings
     {
         get
         {
             var present = ClusterAdministration.State(_cluster).Members.Where(m => !m.Unreachable).Select(m => m.Address);
-            return [.. _group.Members.Select(m => m.Address).Except(present).Select(
+            return [.. PdNodes.Except(present).Select(
                 address => $"PD node {address} is not in the cluster, or cannot be reached: PD needs a majority of its nodes")];
         }
     }

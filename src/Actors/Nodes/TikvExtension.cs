@@ -100,6 +100,9 @@ public sealed class TikvExtension : IExtension
     public IReadOnlyList<string> Endpoints =>
         KeepsData ? [.. MemberAddresses.Prepend(Address).Distinct()] : [.. MemberAddresses];
 
+    /// <summary>The stores of the cluster, as PD last reported them. Empty if the node has no store, or its engines are closed.</summary>
+    public IReadOnlyList<Protocol.Metapb.Store> KnownStores => Node?.KnownStores ?? [];
+
     private IEnumerable<string> MemberAddresses => Settings.Meta.Members.Select(m => m.Address);
 
     /// <summary><c>/user/tikv</c>.</summary>

@@ -17,12 +17,20 @@ internal sealed class NodeState(
     private volatile IActorRef? _gateway;
     private volatile Acceptance _store = Acceptance.Given;
     private volatile Acceptance _member = Acceptance.Given;
+    private volatile IReadOnlyList<Protocol.Metapb.Store>? _knownStores;
 
     public StoreEngines Engines => engines;
 
     public OpenSnapshots Snapshots => snapshots;
 
     public StoresFile StoresFile => storesFile;
+
+    /// <summary>The stores of the cluster, without tombstones, as PD last reported them to this node's store. Thread-safe.</summary>
+    public IReadOnlyList<Protocol.Metapb.Store> KnownStores
+    {
+        get => _knownStores ?? storesFile.Read();
+        set => _knownStores = value;
+    }
 
     public MonotonicClock Clock => clock;
 

@@ -480,8 +480,9 @@ internal sealed partial class Store
 
     private void OnStores(IReadOnlyList<Protocol.Metapb.Store> stores)
     {
-        if (LearnAddresses(stores))
+        if (LearnAddresses(stores) || stores.Count != _node.KnownStores.Count)
             _node.StoresFile.Write(stores, _slowWorker, Self, _log);
+        _node.KnownStores = stores;
     }
 
     private bool LearnAddresses(IReadOnlyList<Protocol.Metapb.Store> stores)

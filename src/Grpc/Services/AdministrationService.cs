@@ -9,6 +9,8 @@ namespace TiKvActors.Grpc.Services;
 /// </summary>
 internal sealed class AdministrationService(NodeActors actors) : Administration.AdministrationBase
 {
+    private readonly ClusterReporter _reporter = new(actors, TimeProvider.System);
+
     public override Task<GetClusterIdentityResponse> GetClusterIdentity(GetClusterIdentityRequest request, ServerCallContext context) =>
         actors.AskPdAsync<GetClusterIdentityResponse>(request, context);
 
@@ -83,6 +85,9 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
 
     public override Task<ClusterStateResponse> GetClusterState(ClusterStateRequest request, ServerCallContext context) =>
         AskNodeAsync<ClusterStateResponse>("cluster", request, context);
+
+    public override Task<ClusterReport> GetClusterReport(ClusterReportRequest request, ServerCallContext context) =>
+        _reporter.GatherAsync(request.Nodes ?? new NodeReportRequest(), CallTime.Of(context));
 
     public override Task<ClusterChangeResponse> ChangeCluster(ClusterChangeRequest request, ServerCallContext context) =>
         AskNodeAsync<ClusterChangeResponse>("cluster", request, context);

@@ -59,15 +59,19 @@ internal sealed class RegionInspector(
     public void Check(CheckRegionsRequest request, PdCall<CheckRegionsResponse> call)
     {
         var counts = new SortedDictionary<RegionProblem, RegionProblemCount>();
+        var voterSets = request.WithVoterSets ? new VoterSets() : null;
         VisitInSlices(call, ByteString.Empty, ByteString.Empty, Visit, Complete, call.Now);
 
         bool Visit(RegionInfo info, TimeSpan now)
         {
+            voterSets?.Add(info);
             foreach (var problem in ProblemsOf(info, now))
             {
                 if (!counts.TryGetValue(problem, out var count))
                     counts[problem] = count = new RegionProblemCount { Problem = problem };
                 count.Regions++;
+                if (operators.Find(info.Region.Id) is null)
+                    count.WithoutOperator++;
                 if (count.SampleRegionIds.Count < MaxSamples)
                     count.SampleRegionIds.Add(info.Region.Id);
             }
@@ -79,6 +83,8 @@ internal sealed class RegionInspector(
         {
             (call.Response.Regions, call.Response.CoversAllKeys) = ((ulong)regions.Count, regions.CoversAllKeys);
             call.Response.Problems.AddRange(counts.Values);
+            call.Response.AwaitsLeaders = stores.Uptime(now) < stores.DisconnectTime;
+            call.Response.VoterSets.AddRange(voterSets?.All ?? []);
         }
     }
 

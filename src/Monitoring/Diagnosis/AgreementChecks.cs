@@ -1,0 +1,66 @@
+using System.Globalization;
+using TiKvActors.Protocol;
+using static TiKvActors.Monitoring.Diagnosis.Wording;
+using Severity = TiKvActors.Protocol.Finding.Types.Severity;
+
+namespace TiKvActors.Monitoring.Diagnosis;
+
+/// <summary>Checks that the nodes that have answered agree in their clocks, versions and settings.</summary>
+internal static class AgreementChecks
+{
+    private const int MaxOffsetMillis = 1000;
+
+    /// <summary>The settings on which leases and timestamps rely. A node assumes that the other nodes have the same values.</summary>
+    private static readonly string[] _sharedSettings =
+        ["tikv.store.tick-interval", "tikv.raft.election-timeout-ticks", "tikv.raft.clock-drift-bound", "tikv.pd.tso.clock-drift-bound"];
+
+    /// <summary>Compares each clock with the middle one, because the clock of the node that reports may be the wrong one.</summary>
+    public static Finding? Clocks(IReadOnlyList<NodeReport> nodes)
+    {
+        if (nodes.Count == 0)
+            return null;
+        var middle = nodes.OrderBy(n => n.ClockOffsetMillis).ElementAt((nodes.Count - 1) / 2);
+        var wrong = nodes.Where(n => Math.Abs(Offset(n)) - ((n.RoundTripMillis + middle.RoundTripMillis) / 2) > MaxOffsetMillis).ToList();
+        if (wrong.MaxBy(n => Math.Abs(Offset(n))) is not { } worst)
+            return null;
+        var seconds = string.Create(CultureInfo.InvariantCulture, $"{Math.Abs(Offset(worst)) / 1000.0:0.0} s");
+        return Found(
+            Severity.Warning, Checks.Clocks,
+            wrong.Count == 1
+                ? $"the clock of {Nodes(wrong)} is {seconds} {(Offset(worst) > 0 ? "ahead of" : "behind")} that of {middle.Address}"
+                : $"the clocks of {Nodes(wrong)} differ from that of {middle.Address} by up to {seconds}",
+            "synchronize the clocks, for example by NTP: timestamps and the expiry of values follow them");
+
+        long Offset(NodeReport node) => node.ClockOffsetMillis - middle.ClockOffsetMillis;
+    }
+
+    public static Finding? Versions(IReadOnlyList<NodeReport> nodes) => nodes.DistinctBy(n => n.Version).Count() < 2 ? null : Found(
+        Severity.Warning, Checks.Versions, $"the nodes run different versions: {Values(nodes.Select(n => (n.Address, n.Version)))}",
+        $"finish the upgrade ({Operations}#restart-nodes-one-by-one)");
+
+    /// <summary>Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.</summary>
+    public static IEnumerable<Finding> Settings(IReadOnlyList<NodeReport> nodes)
+    {
+        var different =
+            from node in nodes
+            where !node.Roles.Contains("client")
+            from setting in node.Settings
+            where !setting.IsPerNode
+            group (node.Address, setting.Value) by setting.Name into values
+            where values.DistinctBy(v => v.Value).Count() > 1
+            orderby values.Key
+            group $"{values.Key} ({Values(values)})" by _sharedSettings.Contains(values.Key);
+        const string Restart = $"one node after the other ({Operations}#restart-nodes-one-by-one)";
+        return different.Select(settings => settings.Key
+            ? Found(
+                Severity.Warning, Checks.Settings, $"the nodes differ in settings on which leases rely: {List(settings)}",
+                $"give all nodes the same values, {Restart}")
+            : Found(
+                Severity.Note, Checks.Settings, $"the nodes differ in {List(settings)}",
+                $"unless that is intended, give all nodes the same values, {Restart}"));
+    }
+
+    /// <summary>Returns "x on a and b; y on c".</summary>
+    private static string Values(IEnumerable<(string Address, string Value)> values) => string.Join(
+        "; ", values.GroupBy(v => v.Value.Length == 0 ? "empty" : v.Value, v => v.Address).Select(same => $"{same.Key} on {List(same)}"));
+}

@@ -1,0 +1,33 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Monitoring.Diagnosis;
+
+/// <summary>
+/// Checks a report of the cluster. One cause gives one finding: a node that is away has no further findings for PD and for regions, and
+/// nodes that fail the same check share one.
+/// </summary>
+internal static class ClusterDiagnosis
+{
+    /// <summary>Fills the report's findings and its lists of checks.</summary>
+    public static void AddFindings(ClusterReport report, ClusterLayout layout)
+    {
+        var outage = new Outage(report, layout);
+        var answered = report.Nodes.Where(n => n.Error.Length == 0).ToList();
+        Finding?[] findings =
+        [
+            .. AvailabilityChecks.Run(report, outage),
+            .. RegionChecks.Run(report, outage),
+            .. RedundancyChecks.Run(report, layout, outage),
+            .. ResourceChecks.Run([.. answered.Except(outage.Silent)]),
+            AgreementChecks.Clocks(answered),
+            AgreementChecks.Versions(answered),
+            .. AgreementChecks.Settings(answered),
+        ];
+        report.Findings.AddRange(findings.OfType<Finding>().OrderByDescending(f => f.Severity));
+        report.Checks.AddRange(Checks.All);
+        if (report.PdError.Length > 0)
+            report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy]);
+        if (answered.TrueForAll(n => n.Settings.Count == 0))
+            report.SkippedChecks.Add(Checks.Settings);
+    }
+}
