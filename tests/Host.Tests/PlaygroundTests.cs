@@ -52,7 +52,9 @@ public class PlaygroundTests
         var client = tikv.Raw;
         using var http = new HttpClient();
         var second = $"http://127.0.0.1:{8559 + playground.PortOffset}";
-        Assert.Contains(second, playground.Output, StringComparison.Ordinal);
+        await Eventually.TrueAsync(
+            () => playground.Output.Contains($"also on ports {8559 + playground.PortOffset}, ", StringComparison.Ordinal),
+            () => playground.Output);
         Assert.Contains("\"ready\":true", await http.GetStringAsync(new Uri($"{second}/ready")), StringComparison.Ordinal);
         await playground.TypeAsync("stop 2");
         await Eventually.TrueAsync(

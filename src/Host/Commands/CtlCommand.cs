@@ -12,6 +12,8 @@ internal static class CtlCommand
     {
         var command = new Command("ctl", "Administer a cluster\n\nExample: ./tkv ctl region list")
         {
+            TopCommand.Create(_common, _keys),
+            DiagnoseCommand.Create(_common),
             new RegionCommand(_common, _keys).Create(),
             ClusterCommand.Create(_common),
             MemberCommand.Create(_common),

@@ -14,13 +14,17 @@ internal static class PlaygroundCommand
     private const int MaxStores = 9;
     private const int DefaultStores = 3;
 
+    /// <summary>With one store more than a region has replicas, replicas move, and a store can be drained.</summary>
+    private const int DemoStores = 4;
+
     public static Command Create()
     {
-        var stores = new Option<int>("--stores")
+        var demo = Demo();
+        var stores = new Option<int?>("--stores")
         {
-            Description = "Number of stores, each with its own data directory; a region has replicas on three of them",
+            Description = "Number of stores, each with its own data directory; a region has replicas on three of them "
+                + $"(default: {DefaultStores}, with --demo {DemoStores})",
             HelpName = "N",
-            DefaultValueFactory = _ => DefaultStores
         };
         stores.Validators.Add(result =>
         {
@@ -36,11 +40,16 @@ internal static class PlaygroundCommand
         pds.Validators.Add(result =>
         {
             var given = result.Given<int>();
-            var most = result.GetResult(stores) is { Tokens.Count: > 0 } named ? named.Given<int>() : DefaultStores;
+            var most = result.GetResult(stores) is { Tokens.Count: > 0 } named ? named.Given<int>()
+                : result.GetValue(demo) ? DemoStores : DefaultStores;
             if (given < 1 || given > most)
                 result.AddError("--pds must be from 1 to the number of stores");
         });
-        var data = new Option<DirectoryInfo?>("--data") { Description = "Data directory (default: ./data)", HelpName = "DIR" };
+        var data = new Option<DirectoryInfo?>("--data")
+        {
+            Description = "Data directory (default: ./data, with --demo a temporary one)",
+            HelpName = "DIR",
+        };
         var ephemeral =
             new Option<bool>("--ephemeral") { Description = "Keep the data in a temporary directory, which is removed at the end" };
         var api = new Option<string?>("--api")
@@ -59,22 +68,28 @@ internal static class PlaygroundCommand
         var config = ConfigFile();
         var set = ServerCommand.Setting();
         var command = new Command(
-            "playground", "Run a whole cluster on this machine until Ctrl-C\n\nExample: ./tkv playground --data /var/tmp/tkv")
-            { stores, pds, data, ephemeral, api, portOffset, noGrpc, processes, config, set };
+            "playground", "Run a whole cluster on this machine until Ctrl-C\n\nExample: ./tkv playground --demo")
+            { demo, stores, pds, data, ephemeral, api, portOffset, noGrpc, processes, config, set };
         command.Validators.Add(result =>
         {
             if (result.GetResult(data) != null && result.GetValue(ephemeral))
                 result.AddError("--data and --ephemeral cannot be used together");
+            if (result.GetValue(demo) && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: not "v2" }]))
+                result.AddError("--demo cannot be used with --no-grpc, or with another --api than v2");
         });
         command.SetAction(async (parsed, cancellation) =>
         {
-            var directory = parsed.GetValue(ephemeral) ? null : parsed.GetValue(data)?.FullName ?? Path.GetFullPath("data");
+            var isDemo = parsed.GetValue(demo);
+            var directory = parsed.GetValue(data)?.FullName ?? (isDemo || parsed.GetValue(ephemeral) ? null : Path.GetFullPath("data"));
+            var count = parsed.GetValue(stores) ?? (isDemo ? DemoStores : DefaultStores);
             var options = new PlaygroundOptions
             {
-                Stores = parsed.GetValue(stores),
-                Pds = PdsOf(directory, parsed.GetValue(stores), parsed.GetValue(pds)),
+                Stores = count,
+                Pds = PdsOf(directory, count, parsed.GetValue(pds)),
                 DataDirectory = directory,
-                ApiMode = parsed.GetValue(api),
+                // The demo has raw and transactional keys, so the stores must refuse a directory of another mode.
+                ApiMode = isDemo ? "v2" : parsed.GetValue(api),
+                IsDemo = isDemo,
                 PortOffset = parsed.GetValue(portOffset),
                 HasGrpc = !parsed.GetValue(noGrpc),
                 Processes = parsed.GetValue(processes),
@@ -113,12 +128,13 @@ internal static class PlaygroundCommand
         var portOffset = PortOffset();
         var publicPorts = new Option<int[]>("--public-port");
         var management = new Option<bool>("--management");
+        var demo = Demo();
         var noGrpc = NoGrpc();
         var config = ConfigFile();
         var set = ServerCommand.Setting();
         const string Description = "Run one store of 'tkv playground --processes' (internal)";
         var command = new Command("playground-node", Description)
-            { number, stores, pds, data, api, portOffset, publicPorts, management, noGrpc, config, set };
+            { number, stores, pds, data, api, portOffset, publicPorts, management, demo, noGrpc, config, set };
         command.Hidden = true;
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -133,6 +149,7 @@ internal static class PlaygroundCommand
                 HasGrpc = !parsed.GetValue(noGrpc),
                 PublicPorts = parsed.GetValue(publicPorts) ?? [],
                 HasManagement = parsed.GetValue(management),
+                IsDemo = parsed.GetValue(demo),
                 ConfigFile = parsed.GetValue(config)?.FullName,
                 Settings = parsed.GetValue(set) ?? [],
             };
@@ -153,6 +170,11 @@ internal static class PlaygroundCommand
         option.AcceptExistingOnly();
         return option;
     }
+
+    private static Option<bool> Demo() => new("--demo")
+    {
+        Description = "Run a small moving load on small regions, to watch them split, spread and fail over",
+    };
 
     private static Option<bool> NoGrpc() => new("--no-grpc")
     {

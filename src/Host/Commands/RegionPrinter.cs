@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
@@ -56,7 +57,9 @@ internal static class RegionPrinter
         output.Line($"state   {Problems(region)}");
     }
 
-    public static void Json(Output output, RegionInfo region, KeyFormat format) => output.JsonLine(json =>
+    public static void Json(Output output, RegionInfo region, KeyFormat format) => output.JsonLine(json => Write(json, region, format));
+
+    public static void Write(Utf8JsonWriter json, RegionInfo region, KeyFormat format)
     {
         json.WriteStartObject();
         json.WriteNumber("id", region.Region.Id);
@@ -96,12 +99,12 @@ internal static class RegionPrinter
         }
 
         json.WriteEndObject();
-    });
+    }
 
     private static string Rate(RegionInfo region, Func<RegionStatistics, ulong> count) =>
         string.Create(CultureInfo.InvariantCulture, $"{PerSecond(region, count):0.#}/s");
 
-    private static double PerSecond(RegionInfo region, Func<RegionStatistics, ulong> count) =>
+    public static double PerSecond(RegionInfo region, Func<RegionStatistics, ulong> count) =>
         region.Status?.Statistics is { Millis: > 0 } load ? count(load) * 1000.0 / load.Millis : 0;
 
     private static string Problems(RegionInfo region) =>

@@ -161,6 +161,8 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
 
         if (options.HasManagement)
             yield return "--management";
+        if (options.IsDemo)
+            yield return "--demo";
         if (!options.HasGrpc)
             yield return "--no-grpc";
         yield return "--data";

@@ -39,21 +39,30 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         await StartAsync();
         var running = _nodes.Where(n => n.IsRunning).ToList();
         await ServingAsync(running, cancellation);
-        var management = string.Join(
-            ", ", running.Select(n => PlaygroundAddress.ManagementOf(n.Number, _options)).Where(m => m.Enabled).Select(m => m.Url));
-        _output.Line(
-            string.Create(CultureInfo.InvariantCulture, $"ready in {watch.Elapsed.TotalSeconds:0.0} s: ")
-            + $"actor protocol {string.Join(", ", running.Select(n => n.Endpoint))}"
-            + (management.Length == 0 ? "" : $"; management {management}") + $"; data in {Root}{DescribeGrpc()}");
+        _output.Line(Welcome.Addresses(_options, [.. running.Select(n => n.Number)], Root, watch.Elapsed));
+        _output.Flush();
         if (_options.Processes)
             _output.Message("processes: " + string.Join(", ", _nodes.Where(n => n.IsRunning).Select(Describe)));
-        var endpoint = _options.PortOffset == 0 ? "" : $" --endpoint {PlaygroundAddress.GrpcOf(1, _options).PdAddress}";
-        _output.Message(
-            "Enter 'stop N' or 'start N' to stop or start store N. Ctrl-C ends the playground. "
-                + $"To try it, run this in a second terminal: ./tkv raw put hello world{endpoint}");
-        _output.Flush();
-        await ExecuteCommandsAsync(commands, cancellation);
+        Say(Welcome.Hints(_options));
+        var executing = ExecuteCommandsAsync(commands, cancellation);
+        if (_options.IsDemo)
+            await RunDemoAsync(cancellation);
+        await executing;
         _output.Message("stopping");
+    }
+
+    private async Task RunDemoAsync(CancellationToken cancellation)
+    {
+        var pds = Enumerable.Range(1, _options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, _options)).ToList();
+        await using var client = new TikvClient(
+            string.Join(',', pds.Select(p => p.PdAddress)), new TikvClientOptions { Tls = pds[0].Common.Tls.ForClients() });
+        await new DemoLoad(client, Say).RunAsync(cancellation);
+    }
+
+    private void Say(string message)
+    {
+        _output.Message(message);
+        _output.Flush();
     }
 
     public async ValueTask DisposeAsync()
@@ -64,30 +73,13 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         _temporary?.Delete(recursive: true);
     }
 
-    private string DescribeGrpc()
-    {
-        var ports = _nodes.Select(n => PlaygroundAddress.GrpcOf(n.Number, _options)).Where(g => g.Enabled).ToList();
-        return ports.Count == 0
-            ? ""
-            : $"; for TiKV's clients PD {string.Join(", ", ports.Take(_options.Pds).Select(p => p.PdAddress))}, "
-                + $"stores {string.Join(", ", ports.Select(p => p.StoreAddress))}";
-    }
-
     private string Root => _options.DataDirectory ?? _temporary!.FullName;
 
     private IEnumerable<IPlaygroundNode> NodesInThisProcess() =>
         Enumerable.Range(1, _options.Stores).Select(n => new PlaygroundNode(n, Root, _options, _output.Alert)).ToList();
 
-    private IEnumerable<IPlaygroundNode> NodesInProcesses()
-    {
-        void Message(string text)
-        {
-            _output.Message(text);
-            _output.Flush();
-        }
-
-        return Enumerable.Range(1, _options.Stores).Select(number => new NodeProcess(number, Root, _options, Message)).ToList();
-    }
+    private IEnumerable<IPlaygroundNode> NodesInProcesses() =>
+        Enumerable.Range(1, _options.Stores).Select(number => new NodeProcess(number, Root, _options, Say)).ToList();
 
     private static string Describe(IPlaygroundNode node) =>
         node.ProcessId is { } process
@@ -178,10 +170,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private async Task<T> WaitAsync<T>(Task<T> step, Func<Task<string>> missing)
     {
         while (await Task.WhenAny(step, Task.Delay(_reportInterval)) != step)
-        {
-            _output.Message($"waiting: {await missing()}");
-            _output.Flush();
-        }
+            Say($"waiting: {await missing()}");
 
         return await step;
     }
@@ -238,6 +227,12 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             var process = node is { IsRunning: true, ProcessId: { } id } ? $" (process {id})" : "";
             // Name the address, by which the store is found in the lists of the cluster. Its id may differ from its number.
             _output.Message($"store {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}");
+            // The user has probably opened the console of the first store.
+            if (!node.IsRunning && _nodes.Find(n => n.IsRunning) is { } next && next.Number > node.Number
+                && PlaygroundAddress.ManagementOf(next.Number, _options) is { Enabled: true } console)
+            {
+                _output.Message($"the console is now at {console.Url}");
+            }
         }
         catch (Exception e)
         {

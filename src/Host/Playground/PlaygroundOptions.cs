@@ -36,8 +36,14 @@ public sealed record PlaygroundOptions
     /// <summary>Single settings for every store as <c>key=value</c>. They win over the file.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
+    /// <summary>Whether the playground runs a small load of its own, on small regions.</summary>
+    public bool IsDemo { get; init; }
+
+    /// <summary>Returns the user's settings, and the playground's own as their fallback.</summary>
     /// <exception cref="CommandException">A setting or the file is invalid.</exception>
-    internal Config ReadSettings() => UserSettings.Combine(Settings, ConfigFile is null ? [] : [ConfigFile]);
+    internal Config ReadSettings() => UserSettings.Combine(Settings, ConfigFile is null ? [] : [ConfigFile])
+        .WithFallback(IsDemo ? DemoLoad.Settings : Config.Empty)
+        .WithFallback(ConfigurationFactory.ParseString("tikv.management.allow-changes = on"));
 
     /// <summary>Whether each node has a management port, as a server has, unless its settings turn that off.</summary>
     public bool HasManagement { get; init; } = true;

@@ -84,9 +84,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     private static string Describe(TimeSpan after, TikvHost host, TikvNodeOptions node, ManagementSettings management)
     {
         var data = node.DataDirectory is null ? "" : $"; data in {node.DataDirectory}";
-        var http = management.Enabled ? $"; management {management.Url}" : "";
+        var console = management.Enabled ? $"console {management.Url}; " : "";
         var protocol = $"actor protocol {Tikv.Get(host.System).Address}; roles {string.Join(", ", node.Roles)}";
-        return string.Create(CultureInfo.InvariantCulture, $"ready in {after.TotalSeconds:0.0} s: {protocol}{data}{http}");
+        return string.Create(CultureInfo.InvariantCulture, $"ready in {after.TotalSeconds:0.0} s: {console}{protocol}{data}");
     }
 
     /// <summary>

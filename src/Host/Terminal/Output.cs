@@ -14,6 +14,9 @@ public sealed class Output(TextWriter results, TextWriter messages, bool json)
 
     public bool Json { get; } = json;
 
+    /// <summary>Whether the results go to a terminal.</summary>
+    public bool IsTerminal => ReferenceEquals(results, Console.Out) && !Console.IsOutputRedirected;
+
     /// <summary>Prints a line of the result, for people.</summary>
     public void Line(string text) => results.Write(text + "\n");
 
@@ -44,6 +47,21 @@ public sealed class Output(TextWriter results, TextWriter messages, bool json)
             table.AddRow(row.Select(cell => new Text(cell)));
         var console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new WideOutput(results) });
         console.Write(table);
+    }
+
+    /// <summary>Returns a console that prints results in the terminal's width and colours, or else plainly in 80 columns.</summary>
+    internal IAnsiConsole CreateScreen()
+    {
+        var screen = AnsiConsole.Create(new AnsiConsoleSettings
+        {
+            Out = new AnsiConsoleOutput(results),
+            Ansi = IsTerminal ? AnsiSupport.Detect : AnsiSupport.No,
+            ColorSystem = IsTerminal ? ColorSystemSupport.Detect : ColorSystemSupport.NoColors,
+            Enrichment = new ProfileEnrichment { UseDefaultEnrichers = false },
+        });
+        if (!IsTerminal)
+            screen.Profile.Width = 80;
+        return screen;
     }
 
     public void Flush()

@@ -51,13 +51,18 @@ internal static class AgreementChecks
             orderby values.Key
             group $"{values.Key} ({Values(values)})" by _sharedSettings.Contains(values.Key);
         const string Restart = $"one node after the other ({Operations}#restart-nodes-one-by-one)";
-        return different.Select(settings => settings.Key
-            ? Found(
-                Severity.Warning, Checks.Settings, $"the nodes differ in settings on which leases rely: {List(settings)}",
-                $"give all nodes the same values, {Restart}")
-            : Found(
-                Severity.Note, Checks.Settings, $"the nodes differ in {List(settings)}",
-                $"unless that is intended, give all nodes the same values, {Restart}"));
+        foreach (var settings in different)
+        {
+            var finding = settings.Key
+                ? Found(
+                    Severity.Warning, Checks.Settings, $"the nodes differ in settings on which leases rely: {List(settings)}",
+                    $"give all nodes the same values, {Restart}")
+                : Found(
+                    Severity.Note, Checks.Settings, $"the nodes differ in {List(settings)}",
+                    $"unless that is intended, give all nodes the same values, {Restart}");
+            finding.HasQuote = true;
+            yield return finding;
+        }
     }
 
     /// <summary>Returns "x on a and b; y on c".</summary>

@@ -36,7 +36,7 @@ public sealed class AddressTests : IDisposable
         await using var first = new TkvProcess($"{Server(0)} --host ::1 {common}");
         await using var second = new TkvProcess($"{Server(1)} --host [0:0::1] --advertise-host ::1 {common}");
         await Task.WhenAll(first.ReadyAsync(), second.ReadyAsync());
-        Assert.Contains($"management https://[::1]:{Port(8558, 0)}", first.Output, StringComparison.Ordinal);
+        Assert.Contains($"console https://[::1]:{Port(8558, 0)}", first.Output, StringComparison.Ordinal);
 
         string[] client = ["--endpoint", $"::1:{Port(2379, 1)}", "--cacert", ca, "--cert", pem, "--key", key];
         await RunAsync(["raw", "put", "key", "value", .. client]);

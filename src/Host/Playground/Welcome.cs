@@ -1,0 +1,49 @@
+using System.Globalization;
+
+namespace TiKvActors.Host.Playground;
+
+/// <summary>The texts that a playground prints when it serves.</summary>
+internal static class Welcome
+{
+    /// <summary>Returns the line for which scripts wait, and the addresses, beginning with the console's.</summary>
+    /// <param name="running">The numbers of the stores that have started.</param>
+    public static string Addresses(PlaygroundOptions options, IReadOnlyList<int> running, string root, TimeSpan startTime)
+    {
+        var rows = new List<(string Name, string Text)>();
+        if (running.Select(n => PlaygroundAddress.ManagementOf(n, options)).Where(m => m.Enabled).ToList() is [var first, .. var others])
+            rows.Add(("Console", first.Url + (others.Count == 0 ? "" : $"   (also on {Ports([.. others.Select(m => m.Port)])})")));
+        if (Endpoints(options) is { Length: > 0 } endpoints)
+            rows.Add(("Clients", endpoints));
+        var ports = Ports([.. running.Select(n => PlaygroundAddress.PublicPortOf(n, options))]);
+        rows.Add(("Nodes", $"{PlaygroundAddress.Host}, {ports} (actor protocol)"));
+        rows.Add(("Data", options.DataDirectory is null ? $"{root} (removed at the end)" : root));
+        var stores = running.Count == options.Stores ? $"{running.Count}" : $"{running.Count} of {options.Stores}";
+        return string.Create(CultureInfo.InvariantCulture, $"ready in {startTime.TotalSeconds:0.0} s: {stores} ")
+            + $"{(options.Stores == 1 ? "store" : "stores")}{(options.IsDemo ? " under a demo load" : "")}\n\n"
+            + string.Concat(rows.Select(row => $"  {row.Name,-8} {row.Text}\n"));
+    }
+
+    /// <summary>Returns what to try first.</summary>
+    public static string Hints(PlaygroundOptions options)
+    {
+        var endpoint = options.PortOffset == 0 ? "" : $" --endpoint {PlaygroundAddress.GrpcOf(1, options).PdAddress}";
+        var commands = options.IsDemo
+            ? $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n"
+            : Endpoints(options).Length > 0 ? $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n"
+            : "";
+        var store = Math.Min(2, options.Stores);
+        return $"{commands}Enter 'stop {store}' here to stop a store, and 'start {store}' to start it. Ctrl-C ends all.";
+    }
+
+    /// <summary>Returns PD's addresses as clients take them; empty if the playground serves no clients.</summary>
+    private static string Endpoints(PlaygroundOptions options) => string.Join(
+        ',',
+        Enumerable.Range(1, options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, options)).Where(g => g.Enabled).Select(g => g.PdAddress));
+
+    private static string Ports(IReadOnlyList<int> ports) => ports switch
+    {
+        [var only] => $"port {only}",
+        [var first, _, .., var last] when last - first == ports.Count - 1 => $"ports {first} to {last}",
+        _ => $"ports {string.Join(", ", ports)}",
+    };
+}
