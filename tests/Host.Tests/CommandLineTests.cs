@@ -934,6 +934,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("raw", "import")]
     [InlineData("playground")]
     [InlineData("ctl")]
+    [InlineData("ctl", "top")]
+    [InlineData("ctl", "diagnose")]
     [InlineData("ctl", "region", "split")]
     [InlineData("ctl", "region", "verify")]
     [InlineData("ctl", "region", "replace-replica")]

@@ -41,15 +41,16 @@ internal static class AgreementChecks
     /// <summary>Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.</summary>
     public static IEnumerable<Finding> Settings(IReadOnlyList<NodeReport> nodes)
     {
+        var compared = nodes.Where(n => n.Settings.Count > 0 && !n.Roles.Contains("client")).ToList();
+        // A node leaves out the settings of Akka that have their default value.
         var different =
-            from node in nodes
-            where !node.Roles.Contains("client")
+            from node in compared
             from setting in node.Settings
             where !setting.IsPerNode
-            group (node.Address, setting.Value) by setting.Name into values
+            group (node.Address, setting.Value) by setting.Name into given
+            let values = given.UnionBy(compared.Select(n => (n.Address, Value: "not set")), v => v.Address).ToList()
             where values.DistinctBy(v => v.Value).Count() > 1
-            orderby values.Key
-            group $"{values.Key} ({Values(values)})" by _sharedSettings.Contains(values.Key);
+            group $"{given.Key} ({Values(values)})" by _sharedSettings.Contains(given.Key);
         const string Restart = $"one node after the other ({Operations}#restart-nodes-one-by-one)";
         foreach (var settings in different)
         {

@@ -18,7 +18,7 @@ internal static class ClusterDiagnosis
             .. AvailabilityChecks.Run(report, outage),
             .. RegionChecks.Run(report, outage),
             .. RedundancyChecks.Run(report, layout, outage),
-            .. ResourceChecks.Run([.. answered.Except(outage.Silent)]),
+            .. ResourceChecks.Run([.. answered.Where(n => !outage.Explains(n))]),
             AgreementChecks.Clocks(answered),
             AgreementChecks.Versions(answered),
             .. AgreementChecks.Settings(answered),

@@ -51,6 +51,10 @@ internal sealed class Outage
     /// <summary>The number of regions that have lost a voter, and that the loss of another one would stop.</summary>
     public ulong RegionsAtRisk { get; }
 
+    /// <summary>Returns whether the problems of a node that answers are a part of the outage, or follow from it.</summary>
+    public bool Explains(NodeReport node) => Silent.Contains(node)
+        || (PdLacksMajority && node.Problems is [var only] && only.Contains("not a member of the cluster", StringComparison.Ordinal));
+
     /// <summary>Returns how many more voters a group can lose and keep its majority; less than 0 if it has no majority.</summary>
-    public static int Spare(int voters, int lost) => voters - lost - ((voters / 2) + 1);
+    private static int Spare(int voters, int lost) => voters - lost - ((voters / 2) + 1);
 }

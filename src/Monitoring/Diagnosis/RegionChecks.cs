@@ -83,10 +83,9 @@ internal static class RegionChecks
     private static Finding? Damage(ClusterReport report, RegionProblemCount? replicas)
     {
         // A node that answers names the damage among its problems.
-        var stores = report.Stores.Where(s => s.Damage.Length > 0).ToList();
-        if (stores.Exists(s => report.Nodes.Any(n => n.Address == s.Store.Address && n.Problems.Count > 0)))
+        if (report.Nodes.SelectMany(n => n.Problems).Any(problem => problem.Contains("damaged", StringComparison.Ordinal)))
             return null;
-        if (stores.Count > 0)
+        if (report.Stores.Where(s => s.Damage.Length > 0).ToList() is [_, ..] stores)
         {
             var names = $"{(stores.Count == 1 ? "store" : "stores")} {List(stores.Select(s => $"{s.Store.Id}"))}";
             return Found(

@@ -222,6 +222,24 @@ public sealed class AdministrationTests
     }
 
     [Fact]
+    public void Check_counts_regions_by_the_stores_of_their_voters()
+    {
+        var cluster = new SimulatedCluster(
+            """
+            store 1
+            store 2
+            store 3
+            store 4
+            region 1 2 3
+            region 3 1 2
+            region 4 2 1
+            """);
+        var check = cluster.Ask<CheckRegionsResponse>(new CheckRegionsRequest { Header = cluster.Header, WithVoterSets = true });
+        Assert.Equal(["1 2 3: 2", "1 2 4: 1"], check.VoterSets.Select(s => $"{string.Join(' ', s.StoreIds)}: {s.Regions}"));
+        Assert.Empty(cluster.Ask<CheckRegionsResponse>(new CheckRegionsRequest { Header = cluster.Header }).VoterSets);
+    }
+
+    [Fact]
     public void PD_processes_other_requests_while_it_examines_many_regions()
     {
         var cluster = new SimulatedCluster(
