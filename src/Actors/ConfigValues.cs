@@ -24,10 +24,10 @@ public static class ConfigValues
         return values;
     }
 
-    /// <summary>Returns a value as it may be shown: a secret is replaced, and so is a URL with a user name or password.</summary>
+    /// <summary>Returns a value as it may be shown: a secret is replaced, and so is a URL with a user or a query.</summary>
     public static string WithoutSecret(string name, string value) =>
         _secretNames.Any(secret => name.Contains(secret, StringComparison.OrdinalIgnoreCase))
-        || (Uri.TryCreate(value, UriKind.Absolute, out var url) && url is { Scheme: "http" or "https", UserInfo.Length: > 0 })
+        || (Uri.TryCreate(value, UriKind.Absolute, out var url) && url.Scheme is "http" or "https" && (url.UserInfo + url.Query).Length > 0)
             ? Hidden
             : value;
 

@@ -1,10 +1,12 @@
 using Akka;
 using Akka.Actor;
 using Akka.Cluster;
+using Akka.Event;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Monitoring.History;
+using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
@@ -43,6 +45,7 @@ public sealed class TikvExtension : IExtension
     private readonly TaskCompletionSource<string> _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _gate = new();
     private readonly ActorSystem _system;
+    private readonly ILoggingAdapter _log;
     private StoreEngines? _open;
     private SharedBlockCache? _blockCache;
     private bool _terminated;
@@ -54,6 +57,7 @@ public sealed class TikvExtension : IExtension
     public TikvExtension(ExtendedActorSystem system)
     {
         _system = system;
+        _log = LiveLog.Of(system, typeof(TikvExtension));
         Settings = SettingsOf(system);
         AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
@@ -65,6 +69,8 @@ public sealed class TikvExtension : IExtension
         if (FileDescriptors.Limit is var limit and < FileDescriptors.MinLimit)
             throw new ArgumentException(
                 $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)");
+        RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
+        system.RegisterOnTermination(RequestMonitor.Dispose);
         ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
         var metrics = new NodeMetrics(this);
         system.RegisterOnTermination(metrics.Dispose);
@@ -120,6 +126,9 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>Counters since the process started.</summary>
     public StoreCounters Counters { get; } = new();
+
+    /// <summary>The numbers and durations of the node's requests, and its slow log.</summary>
+    public RequestMonitor RequestMonitor { get; }
 
     /// <summary>
     /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines are opened the
@@ -332,7 +341,7 @@ public sealed class TikvExtension : IExtension
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            LiveLog.Of(_system, typeof(TikvExtension)).EvidenceNotSaved(Settings.DataDirectory, e);
+            _log.EvidenceNotSaved(Settings.DataDirectory, e);
         }
     }
 
@@ -357,7 +366,7 @@ public sealed class TikvExtension : IExtension
             }
             catch (AskTimeoutException)
             {
-                LiveLog.Of(_system, typeof(TikvExtension)).LeadersNotMoved(what, Settings.DataDirectory);
+                _log.LeadersNotMoved(what, Settings.DataDirectory);
             }
         }
     }
@@ -367,7 +376,7 @@ public sealed class TikvExtension : IExtension
         if (HandsOver && Pd is { } pd
             && !await pd.GracefulStop(Settings.Pd.ReleaseTimeout + _handOverGrace, Placement.Pd.Release.Instance).ConfigureAwait(false))
         {
-            LiveLog.Of(_system, typeof(TikvExtension)).PdNotReleased(Address);
+            _log.PdNotReleased(Address);
         }
 
         return Done.Instance;
