@@ -12,7 +12,7 @@ public sealed class NodeSettingListTests
         var settings = List(
             computed: "tikv.data-directory = here, tikv.pd.endpoint = \"a:2\"",
             flags: "tikv.store.appliers = 5",
-            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }, tikv.pd.endpoint = \"a:1\"");
+            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }\ntikv.pd.endpoint = \"a:1\"");
         Assert.Equal(("5", "command line", false), Of("tikv.store.appliers"));
         Assert.Equal(("3", "my.conf", false), Of("tikv.store.scan-readers"));
         Assert.Equal(("2", "my.conf", false), Of("tikv.store.point-readers"));
