@@ -1,9 +1,9 @@
 using System.Globalization;
 using Spectre.Console;
 using Spectre.Console.Rendering;
-using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using RegionInfo = TiKvActors.Client.RegionInfo;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Host.Commands;
