@@ -32,6 +32,9 @@ internal static class LogMessages
     public static void HeapNearlyFull(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA176 Refusing requests until memory is free: {Reason}", reason);
 
+    public static void LogLevelChanged(this ILoggingAdapter log, string level) =>
+        log.Info("TKA178 An administrator has set the log level to {Level}", level);
+
     /// <summary>Logs no warning, because a busy machine or a contended lock makes requests slow without anything being wrong.</summary>
     public static void SlowRequest(this ILoggingAdapter log, Protocol.SlowRequest request, int notLogged) => log.Info(
         "TKA503 Slow {Request} in region {RegionId}: {Milliseconds} ms, mostly in {Stage} ({Stages}), result {Result}, "

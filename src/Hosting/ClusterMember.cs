@@ -36,6 +36,7 @@ internal sealed class ClusterMember(NodePlan plan, SerializationSetup? serialize
         builder.AddHocon(plan.Config, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
         foreach (var setup in plan.Setups)
             builder.AddSetup(setup);
+        builder.AddSetup(new LogLevelGuard(_ => "the node runs in the actor system of an application, which sets the level itself"));
         var serializers = AddSerializerCheck(builder, plan.Config);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
             builder.AddSetup(RemotingLog.WithoutLostConnections);

@@ -134,7 +134,8 @@ public sealed class TikvService
         try
         {
             return await (_startHost?.Invoke() ?? TikvHost.StartAsync(
-                _config, [.. _options.Setups, new NodeLogger.Target(_loggers)], StartActorsAsync)).ConfigureAwait(false);
+                _config, [.. _options.Setups, new NodeLogger.Target(_loggers), NodeLogger.GuardFor(_log)], StartActorsAsync))
+                .ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {

@@ -1,9 +1,11 @@
 using Akka;
 using Akka.Actor;
 using Akka.Cluster;
+using Akka.Event;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Monitoring.History;
 using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -43,6 +45,7 @@ public sealed class TikvExtension : IExtension
     private readonly TaskCompletionSource<string> _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _gate = new();
     private readonly ActorSystem _system;
+    private readonly ILoggingAdapter _log;
     private StoreEngines? _open;
     private SharedBlockCache? _blockCache;
     private bool _terminated;
@@ -54,6 +57,7 @@ public sealed class TikvExtension : IExtension
     public TikvExtension(ExtendedActorSystem system)
     {
         _system = system;
+        _log = LiveLog.Of(system, typeof(TikvExtension));
         Settings = SettingsOf(system);
         AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
@@ -65,7 +69,7 @@ public sealed class TikvExtension : IExtension
         if (FileDescriptors.Limit is var limit and < FileDescriptors.MinLimit)
             throw new ArgumentException(
                 $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)");
-        RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, system.Log.SlowRequest);
+        RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
         system.RegisterOnTermination(RequestMonitor.Dispose);
         ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
         var metrics = new NodeMetrics(this);
@@ -103,6 +107,9 @@ public sealed class TikvExtension : IExtension
     public IReadOnlyList<string> Endpoints =>
         KeepsData ? [.. MemberAddresses.Prepend(Address).Distinct()] : [.. MemberAddresses];
 
+    /// <summary>The stores of the cluster, as PD last reported them. Empty if the node has no store, or its engines are closed.</summary>
+    public IReadOnlyList<Protocol.Metapb.Store> KnownStores => Node?.KnownStores ?? [];
+
     private IEnumerable<string> MemberAddresses => Settings.Meta.Members.Select(m => m.Address);
 
     /// <summary><c>/user/tikv</c>.</summary>
@@ -110,6 +117,9 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>Starts an actor for a layer above this one, next to the node's own actors, at <c>/user/tikv/{name}</c>.</summary>
     public void AddActor(Props props, string name) => Root.Tell(new TikvNode.AddActor(props, name), ActorRefs.NoSender);
+
+    /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
+    public EventLog Events => NodeRecords.Get(_system).Events;
 
     /// <summary>Null if the system is not a member of a cluster, or doesn't use the meta group.</summary>
     public TikvMembership? Membership { get; }
@@ -331,7 +341,7 @@ public sealed class TikvExtension : IExtension
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            _system.Log.EvidenceNotSaved(Settings.DataDirectory, e);
+            _log.EvidenceNotSaved(Settings.DataDirectory, e);
         }
     }
 
@@ -356,7 +366,7 @@ public sealed class TikvExtension : IExtension
             }
             catch (AskTimeoutException)
             {
-                _system.Log.LeadersNotMoved(what, Settings.DataDirectory);
+                _log.LeadersNotMoved(what, Settings.DataDirectory);
             }
         }
     }
@@ -366,7 +376,7 @@ public sealed class TikvExtension : IExtension
         if (HandsOver && Pd is { } pd
             && !await pd.GracefulStop(Settings.Pd.ReleaseTimeout + _handOverGrace, Placement.Pd.Release.Instance).ConfigureAwait(false))
         {
-            _system.Log.PdNotReleased(Address);
+            _log.PdNotReleased(Address);
         }
 
         return Done.Instance;

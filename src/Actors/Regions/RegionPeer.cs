@@ -43,6 +43,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     private readonly IActorRef _applier;
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private readonly string _writerId = Guid.NewGuid().ToString();
+    private readonly RegionLog _events;
     private readonly PeerShell _shell;
     private readonly ReplicaMonitor _monitor;
     private long _lastSequenceNr;
@@ -51,6 +52,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     /// <summary>Null until the peer serves.</summary>
     private PeerTicks? _ticks;
     private bool _getsTicks;
+    private bool _hasLockWaits;
 
     public RegionPeer(StoreServices services, PeerStart start)
     {
@@ -60,6 +62,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
+        _events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, services.StoreId);
         _monitor = new ReplicaMonitor(services.RequestMonitor, start.RegionId);
         _shell = new PeerShell(this, start);
     }
@@ -150,6 +153,15 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
         PumpIfIdle();
         StartOrStopTicks();
+        NoteLockWaits();
+    }
+
+    /// <summary>Keeps the store's list of peers with lock waits true, so that a search for waits need not ask all peers.</summary>
+    private void NoteLockWaits()
+    {
+        var hasWaits = _shell.Peer?.Scheduler.WaitsForLocks.Count > 0;
+        if (hasWaits != _hasLockWaits)
+            _services.Router.NoteLockWaits(Self, _hasLockWaits = hasWaits);
     }
 
     private void Monitor(object message)
@@ -224,7 +236,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     StoreTicks IPeerHost.Ticks => _services.Ticks;
 
-    IRegionEvents IPeerHost.Events { get; } = new RegionLog(Context.GetLogger());
+    IRegionEvents IPeerHost.Events => _events;
 
     long IPeerHost.LastSequenceNr => _lastSequenceNr;
 

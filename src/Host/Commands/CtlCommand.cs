@@ -12,6 +12,8 @@ internal static class CtlCommand
     {
         var command = new Command("ctl", "Administer a cluster\n\nExample: ./tkv ctl region list")
         {
+            TopCommand.Create(_common, _keys),
+            DiagnoseCommand.Create(_common),
             new RegionCommand(_common, _keys).Create(),
             ClusterCommand.Create(_common),
             MemberCommand.Create(_common),
@@ -19,6 +21,7 @@ internal static class CtlCommand
             OperatorCommand.Create(_common),
             SchedulerCommand.Create(_common, _keys),
             ConfigCommand.Create(_common),
+            LogLevelCommand.Create(_common),
             new PlacementCommand(_common, _keys).Create(),
             TimestampCommand.Create(_common),
             GcCommand.Create(_common),

@@ -32,7 +32,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         await CheckNameAsync(node, cancellation);
         var management = options.Management(node);
         using var traces = TraceExport.Start(node.Config ?? Config.Empty);
-        await using var host = await StartAsync(node);
+        await using var host = await StartAsync(node, management);
         await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management) : null;
         host.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
         try
@@ -41,7 +41,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
             {
                 if (host.Clients is { } clients)
                     await clients.Serving.WaitAsync(cancellation);
-                output.Line(Describe(watch.Elapsed, host, node, management) + Describe(host.Clients));
+                // A program that reads a log in JSON expects nothing else on standard output.
+                Action<string> print = JsonLogger.IsChosenIn(host.System.Settings.Config) ? output.Message : output.Line;
+                print(Describe(watch.Elapsed, host, node, management) + Describe(host.Clients));
                 output.Flush();
             }
 
@@ -85,9 +87,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     private static string Describe(TimeSpan after, TikvHost host, TikvNodeOptions node, ManagementSettings management)
     {
         var data = node.DataDirectory is null ? "" : $"; data in {node.DataDirectory}";
-        var http = management.Enabled ? $"; management {management.Url}" : "";
+        var console = management.Enabled ? $"console {management.Url}; " : "";
         var protocol = $"actor protocol {Tikv.Get(host.System).Address}; roles {string.Join(", ", node.Roles)}";
-        return string.Create(CultureInfo.InvariantCulture, $"ready in {after.TotalSeconds:0.0} s: {protocol}{data}{http}");
+        return string.Create(CultureInfo.InvariantCulture, $"ready in {after.TotalSeconds:0.0} s: {console}{protocol}{data}");
     }
 
     /// <summary>
@@ -109,11 +111,11 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
-    private static async Task<TikvHost> StartAsync(TikvNodeOptions node)
+    private static async Task<TikvHost> StartAsync(TikvNodeOptions node, ManagementSettings management)
     {
         try
         {
-            return await TikvHost.StartAsync(node.ToConfig(), [new StatusPagesSetup(MetricsPage.Map)]);
+            return await TikvHost.StartAsync(management.AddTo(node.ToConfig()), [.. node.Setups, new StatusPagesSetup(MetricsPage.Map)]);
         }
         catch (ArgumentException e)
         {
