@@ -12,6 +12,9 @@ internal sealed partial class PeerShell
     private TimeSpan _splitAskedAt;
     private IReadOnlyList<MetaPeer> _reportedPending = [];
 
+    /// <summary>Null unless the peer leads.</summary>
+    private Leadership? _leadership;
+
     private RequestHeader PdHeader() => new() { ClusterId = _host.ClusterId, SenderId = _host.Config.StoreId };
 
     private void ReportToPd()
@@ -52,6 +55,7 @@ internal sealed partial class PeerShell
         if (_size.IsKnown)
             heartbeat.Statistics = TakeStatistics(now);
         _host.SendHeartbeat(heartbeat);
+        _leadership?.LogLag = (long)_peer.LogLag;
     }
 
     private RegionHeartbeat MakeHeartbeat() => new()
@@ -101,19 +105,43 @@ internal sealed partial class PeerShell
     private void OnRoleChange()
     {
         _wasLeader = _peer.IsLeader;
-        _host.Counters.SetLed(_start.RegionId, _wasLeader);
         if (!_wasLeader)
+        {
+            EndLeadership();
             return;
+        }
+
+        BeginLeadership();
+        _host.Counters.Raft.ElectionsWon.Add(1);
         _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term, isFirst: _peer.AppliedIndex <= RegionState.InitialLogIndex);
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
         MeasureIfDue();
     }
 
+    private void BeginLeadership() => _host.Counters.Leaderships.Begin(_leadership = new Leadership(_peer.Region, _load));
+
+    private void EndLeadership()
+    {
+        _host.Counters.Leaderships.End(_start.RegionId);
+        _leadership = null;
+    }
+
+    /// <summary>Shows a leader's present range and size to other threads.</summary>
+    private void UpdateLeadership()
+    {
+        if (_leadership is null)
+            return;
+        if (_leadership.Version != _peer.Region.RegionEpoch.Version)
+            BeginLeadership();
+        _leadership.Bytes = _size.Size.Bytes;
+    }
+
     private void OnSplit(SplitTask split)
     {
         StartCreated(split.Derived, split.Created, split.Campaign);
         _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)], isLeader: split.Campaign);
+        _host.Counters.Raft.Splits.Add(1);
         if (split.Campaign)
             _host.TellPd(new ReportBatchSplitRequest { Header = PdHeader(), Regions = { split.Regions } });
     }

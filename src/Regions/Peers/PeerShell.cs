@@ -45,6 +45,7 @@ internal sealed partial class PeerShell
     private readonly PeerStart _start;
     private readonly FailPoints _failPoints;
     private readonly PeerTicks _ticks;
+    private readonly PeerGauges _gauges;
 
     private Phase _phase = Phase.Recovering;
     private Peer _peer = null!;
@@ -65,6 +66,7 @@ internal sealed partial class PeerShell
         _start = start;
         _failPoints = host.Engine.FailPoints;
         _ticks = new PeerTicks(host.Ticks);
+        _gauges = new PeerGauges(host.Counters);
         _load = new RegionLoad(host.Counters);
         _size = new SizeWatch(host.Config.Split);
         _loadSplitter = new LoadSplitter(host.Config.Split);
@@ -109,8 +111,9 @@ internal sealed partial class PeerShell
                 request.Fail(RegionErrors.NotLeader(_start.RegionId, null));
         }
 
+        _gauges.Stop();
         if (_wasLeader)
-            _host.Counters.SetLed(_start.RegionId, isLed: false);
+            EndLeadership();
     }
 
     /// <returns>False if the message is not meant for a peer.</returns>
@@ -208,6 +211,7 @@ internal sealed partial class PeerShell
                 if (_peer.Region.RegionEpoch.Version != version)
                     _size.Reset();
                 CountWritten(applied.Written);
+                UpdateLeadership();
                 MeasureIfDue();
                 foreach (var effect in applied.Effects)
                     ReportMergeEvent(effect);
@@ -234,9 +238,11 @@ internal sealed partial class PeerShell
                 break;
             case RegionMeasured measured:
                 OnMeasured(measured);
+                UpdateLeadership();
                 break;
             case PeerMessage.Counted counted:
                 OnCounted(counted);
+                UpdateLeadership();
                 break;
             case DataSynced synced:
                 _failPoints.Hit(RegionFailPoints.TruncateSynced);
@@ -285,6 +291,7 @@ internal sealed partial class PeerShell
 
         if (_peer.IsLeader && HasCaughtUp())
             SendHeartbeat(_host.Now);
+        _leadership?.LogLag = (long)_peer.LogLag;
         ReportHibernation();
     }
 
@@ -391,6 +398,7 @@ internal sealed partial class PeerShell
             Truncate(truncate);
         foreach (var split in output.SplitIdsWanted)
             AskForSplitIds(split);
+        _gauges.Update(_peer);
         if (_wasLeader != _peer.IsLeader)
             OnRoleChange();
         if (output.ReportToPd)

@@ -25,6 +25,8 @@ internal sealed partial class TxnScheduler
 
     public IReadOnlyCollection<LockWait> WaitsForLocks => _lockWaits.All;
 
+    public long LockWaitsBegun => _lockWaits.Begun;
+
     private void WaitForLock(LatchedRequest request, LatchedStep.Wait wait, TimeSpan now)
     {
         request.Timeline?.Enter(RequestStage.LockWait);

@@ -12,6 +12,9 @@ internal static class EngineOptions
     private const int TableFormatVersion = 5;
     private const int BytesPerSync = 1 << 20;
 
+    /// <summary>RocksDB's <c>kExceptHistogramOrTimers</c>, a level of statistics.</summary>
+    private const int ExceptHistogramOrTimers = 1;
+
     // The upper two levels are rewritten soon, so compressing them isn't worth the time.
     private static readonly Compression[] _compressionPerLevel =
         [Compression.No, Compression.No, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Zstd];
@@ -26,6 +29,7 @@ internal static class EngineOptions
 
     public static DbOptions Database(EngineSettings settings) => new DbOptions()
         .TrackClosedWals()
+        .CountTickers()
         .SetCreateIfMissing()
         .SetCreateMissingColumnFamilies()
         .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
@@ -78,6 +82,13 @@ internal static class EngineOptions
     private static DbOptions TrackClosedWals(this DbOptions options)
     {
         Native.Instance.rocksdb_options_set_track_and_verify_wals_in_manifest(options.Handle, 1);
+        return options;
+    }
+
+    /// <summary>Makes RocksDB count for <see cref="EngineCounters"/>, but without histograms and timers, which cost much more.</summary>
+    private static DbOptions CountTickers(this DbOptions options)
+    {
+        Native.Instance.rocksdb_options_set_statistics_level(options.EnableStatistics().Handle, ExceptHistogramOrTimers);
         return options;
     }
 
