@@ -59,7 +59,8 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     {
         var text = entry.Message?.ToString() ?? "";
         var id = IdOf(text);
-        var (log, level) = (id == 0 ? _akka : _own, LevelOf(entry, id));
+        var log = id == 0 ? _akka : _own;
+        var level = entry.LogLevel() == AkkaLevel.InfoLevel && IsRoutine(entry, id) ? LogLevel.Debug : LevelOf(entry.LogLevel());
         if (!log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
             return;
         List<KeyValuePair<string, object?>> values = [new("LogSource", entry.LogSource)];
@@ -80,10 +81,10 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private static bool IsRoutine(LogEvent entry, int id) =>
         id == 0 ? entry.LogClass?.Namespace?.Split('.')[0] == "Akka" : _routineIds.Contains(id);
 
-    private static LogLevel LevelOf(LogEvent entry, int id) => entry.LogLevel() switch
+    private static LogLevel LevelOf(AkkaLevel level) => level switch
     {
         AkkaLevel.DebugLevel => LogLevel.Debug,
-        AkkaLevel.InfoLevel => IsRoutine(entry, id) ? LogLevel.Debug : LogLevel.Information,
+        AkkaLevel.InfoLevel => LogLevel.Information,
         AkkaLevel.WarningLevel => LogLevel.Warning,
         _ => LogLevel.Error,
     };

@@ -44,7 +44,9 @@ public class DependencyTests
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
         "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding",
         "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection")]
-    [InlineData("TiKvActors.WebConsole", "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData(
+        "TiKvActors.WebConsole",
+        "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Monitoring", "TiKvActors.Protocol", "Google.Protobuf")]
     public void Assembly_references_only_the_allowed_assemblies(string project, params string[] allowed)
     {
         var used = Assembly.Load(project).GetReferencedAssemblies().Select(a => a.Name!)

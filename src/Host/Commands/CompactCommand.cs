@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Monitoring;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;

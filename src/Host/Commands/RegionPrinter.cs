@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Monitoring;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using RegionInfo = TiKvActors.Client.RegionInfo;

@@ -22,7 +22,8 @@ internal static class ResourceChecks
     [
         new(
             Checks.Disks, "disk space", r => r.AvailableBytes < Math.Min(r.DiskBytes / 10, Math.Max(r.UsedBytes, AmpleBytes)),
-            r => (double)r.AvailableBytes / r.DiskBytes, r => $"{Size(r.AvailableBytes)} of {Size(r.DiskBytes)} are free",
+            r => (double)r.AvailableBytes / r.DiskBytes,
+            r => $"{Sizes.Text(r.AvailableBytes)} of {Sizes.Text(r.DiskBytes)} are free",
             $"free some space or add a store, before writes are refused ({Operations}#free-a-full-disk)"),
 
         // A node refuses new clients from a little more than half of the limit: it keeps the rest for its files.
@@ -32,7 +33,8 @@ internal static class ResourceChecks
             $"raise the limit of open files to 65536, or find the program that holds the connections ({Relieve})"),
         new(
             Checks.Memory, "memory", r => r.MemoryLimitBytes > 0 && r.MemoryBytes > r.MemoryLimitBytes / 10 * 9,
-            r => 1 - ((double)r.MemoryBytes / r.MemoryLimitBytes), r => $"{Size(r.MemoryBytes)} of {Size(r.MemoryLimitBytes)} are in use",
+            r => 1 - ((double)r.MemoryBytes / r.MemoryLimitBytes),
+            r => $"{Sizes.Text(r.MemoryBytes)} of {Sizes.Text(r.MemoryLimitBytes)} are in use",
             $"add memory, or lower tikv.resources.memory ({Operations}#memory)"),
     ];
 

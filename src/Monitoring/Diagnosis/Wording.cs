@@ -43,9 +43,5 @@ internal static class Wording
     /// <summary>Returns "1 region has", or "2 regions have".</summary>
     public static string RegionsHave(ulong count) => $"{Count(count, "region")} {(count == 1 ? "has" : "have")}";
 
-    public static string Size(ulong bytes) => bytes < 1 << 30
-        ? $"{bytes >> 20} MiB"
-        : string.Create(CultureInfo.InvariantCulture, $"{bytes / (double)(1 << 30):0.#} GiB");
-
     private static string Sentence(string text) => text.Length == 0 ? "" : $"{char.ToUpperInvariant(text[0])}{text[1..].TrimEnd('.')}.";
 }

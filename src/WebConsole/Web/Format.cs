@@ -7,18 +7,10 @@ namespace TiKvActors.WebConsole.Web;
 /// <summary>Writes figures, times and keys for people. Times are in UTC.</summary>
 internal static class Format
 {
-    private static readonly string[] _byteUnits = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-
     public static string Number(double value) => Invariant(value is > 0 and < 10 ? (FormattableString)$"{value:0.#}" : $"{value:N0}");
 
     /// <summary>Returns, for example, "1 region" or "2,000 regions".</summary>
     public static string Count(double count, string noun) => $"{Number(count)} {noun}{(count == 1 ? "" : "s")}";
-
-    public static string Bytes(double bytes)
-    {
-        var unit = bytes < 1 ? 0 : (int)Math.Log(bytes, 1024);
-        return Invariant($"{bytes / Math.Pow(1024, unit):0.#} {_byteUnits[unit]}");
-    }
 
     public static string Percent(double part, double whole) => Invariant($"{(whole == 0 ? 0 : 100 * part / whole):0.#}%");
 

@@ -1,15 +1,15 @@
 using System.Globalization;
 
-namespace TiKvActors.Host.Commands;
+namespace TiKvActors.Monitoring;
 
 /// <summary>Writes numbers of bytes for people.</summary>
-internal static class Sizes
+public static class Sizes
 {
     private static readonly string[] _units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
-    public static string Text(ulong bytes)
+    public static string Text(double bytes)
     {
-        var unit = bytes == 0 ? 0 : Math.Min((int)Math.Log(bytes, 1024), _units.Length - 1);
+        var unit = bytes < 1 ? 0 : Math.Min((int)Math.Log(bytes, 1024), _units.Length - 1);
         return string.Create(CultureInfo.InvariantCulture, $"{bytes / Math.Pow(1024, unit):0.#} {_units[unit]}");
     }
 }
