@@ -5,6 +5,7 @@ using Akka.Configuration;
 using Akka.Dispatch;
 using Akka.Event;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Actors.Nodes;
 using AkkaLevel = Akka.Event.LogLevel;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
@@ -24,6 +25,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private const string IdPrefix = "TKA";
     private const int IdDigits = 3;
 
+    /// <summary>The ids of routine steps: regions start, elect leaders and split, and the node forms its Akka cluster.</summary>
+    private static readonly int[] _routineIds = [106, 201, 206, 602, 603];
+
     private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(Category);
     private readonly ILogger _akka = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
@@ -35,6 +39,11 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         return ConfigurationFactory.ParseString(
             $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}");
     }
+
+    /// <summary>Returns a setup that refuses to make the log more verbose than the logger allows: it would drop the messages.</summary>
+    public static LogLevelGuard GuardFor(ILogger log) => new(level => log.IsEnabled(LevelOf(level))
+        ? null
+        : $"the node's application drops such messages. First enable the level {LevelOf(level)} for its logging category {Category}");
 
     protected override void OnReceive(object message)
     {
@@ -48,9 +57,10 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
 
     private void Write(LogEvent entry)
     {
-        var (level, text) = (LevelOf(entry.LogLevel()), entry.Message?.ToString() ?? "");
+        var text = entry.Message?.ToString() ?? "";
         var id = IdOf(text);
         var log = id == 0 ? _akka : _own;
+        var level = entry.LogLevel() == AkkaLevel.InfoLevel && IsRoutine(entry, id) ? LogLevel.Debug : LevelOf(entry.LogLevel());
         if (!log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
             return;
         List<KeyValuePair<string, object?>> values = [new("LogSource", entry.LogSource)];
@@ -66,6 +76,10 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         && int.TryParse(text.AsSpan(IdPrefix.Length, IdDigits), CultureInfo.InvariantCulture, out var id)
             ? id
             : 0;
+
+    /// <summary>Returns whether a message would only clutter an application's log. The application's own actors keep their level.</summary>
+    private static bool IsRoutine(LogEvent entry, int id) =>
+        id == 0 ? entry.LogClass?.Namespace?.Split('.')[0] == "Akka" : _routineIds.Contains(id);
 
     private static LogLevel LevelOf(AkkaLevel level) => level switch
     {

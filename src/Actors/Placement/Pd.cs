@@ -92,6 +92,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly MetaClient _group = MetaClient.Get(Context.System);
     private readonly MonotonicClock _clock;
     private readonly TimestampOracle<TimestampCaller> _timestamps;
+    private readonly PdEvents _events = new(NodeRecords.Get(Context.System).Events);
     private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private readonly PdMetrics _metrics;
@@ -191,6 +192,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void Serve()
     {
         _log.PdServes(_state.ClusterId, _state.Stores.Count(), _state.Regions.Count);
+        _events.Started(_settings.Config.Address, _state.StoreConditionsAt(_clock.Now));
         Warn();
         var window = _state.TimestampWindow;
         _timestamps.Start(window?.End ?? 0, TimeSpan.FromMilliseconds(window?.LeaseMillis ?? 0), _storedBy);
@@ -239,6 +241,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case Schedule:
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
+                _events.NoteStores(_state.StoreConditionsAt(_clock.Now));
                 break;
             case Continue { Rest: var rest }:
                 Answer(rest(_clock.Now));
@@ -320,6 +323,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             _metrics.CountEndedOperator(ended.Goal.Kind, ended.Status);
             _log.OperatorEnded(
                 ended.Goal.Kind, ended.Goal.RegionId, ended.Goal.Reason, $"{ended.Status}", ended.EndedAt - ended.Began, ended.Detail);
+            _events.OperatorEnded(ended);
         }
     }
 

@@ -113,7 +113,7 @@ internal sealed partial class PeerShell
 
         BeginLeadership();
         _host.Counters.Raft.ElectionsWon.Add(1);
-        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term);
+        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term, isFirst: _peer.AppliedIndex <= RegionState.InitialLogIndex);
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
         MeasureIfDue();
@@ -140,7 +140,7 @@ internal sealed partial class PeerShell
     private void OnSplit(SplitTask split)
     {
         StartCreated(split.Derived, split.Created, split.Campaign);
-        _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)]);
+        _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)], isLeader: split.Campaign);
         _host.Counters.Raft.Splits.Add(1);
         if (split.Campaign)
             _host.TellPd(new ReportBatchSplitRequest { Header = PdHeader(), Regions = { split.Regions } });
