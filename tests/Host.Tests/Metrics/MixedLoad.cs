@@ -8,12 +8,17 @@ internal static class MixedLoad
     /// <summary>Writes and reads, runs into a deadlock, and lets PD transfer a leader.</summary>
     public static async Task RunAsync(TikvClient client)
     {
+        await WriteAndReadAsync(client);
+        await DeadlockAsync(client);
+        await Eventually.TrueAsync(() => TryTransferLeaderAsync(client), "PD accepts the transfer of a leader");
+    }
+
+    public static async Task WriteAndReadAsync(TikvClient client)
+    {
         await client.Raw.PutAsync("metrics", "value");
         // Only some reads publish their stages.
         await Task.WhenAll(Enumerable.Range(0, 500).Select(_ => client.Raw.GetAsync("metrics")));
         await client.Transactions.RunAsync(txn => txn.PutAsync("metrics", "value"));
-        await DeadlockAsync(client);
-        await Eventually.TrueAsync(() => TryTransferLeaderAsync(client), "PD accepts the transfer of a leader");
     }
 
     private static async Task DeadlockAsync(TikvClient client)

@@ -20,16 +20,19 @@ public sealed class PrometheusTests : IDisposable
         await using var playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
         await using var client = await TikvClient.ConnectAsync(playground.Endpoints);
         await StartPrometheusAsync(playground);
+        await MixedLoad.RunAsync(client);
 
         var empty = new List<string>();
         await Eventually.TrueAsync(
             async () =>
             {
-                await MixedLoad.RunAsync(client);
+                await MixedLoad.WriteAndReadAsync(client);
                 empty.Clear();
                 foreach (var query in DeployFiles.PanelQueries)
                 {
-                    if ((await QueryAsync(query.Expression.Replace("$node", ".*").Replace("$__rate_interval", "1m"))).Count == 0)
+                    var result = await QueryAsync(query.Expression.Replace("$node", ".*").Replace("$__rate_interval", "1m"));
+                    // So little data stays in the write buffers, and the share of hits among no reads is not a number.
+                    if (!result.Any(series => $"{series!["value"]![1]}" != "NaN" || query.Owner == "Block cache hits"))
                         empty.Add(query.Owner);
                 }
 
