@@ -20,7 +20,7 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
         var host = request.Host.Host;
         if (!IPAddress.TryParse(host, out _) && !names.Contains("*")
             && !names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase))
-            return $"this port does not answer to the name \"{host}\": use its IP address, or add the name to tikv.management.allowed-hosts";
+            return $"this port does not answer to \"{host}\": use its IP address, or add the name to tikv.management.allowed-hosts";
         // The scheme is not compared, because a reverse proxy may have ended TLS.
         var isForeign = request.Headers.Origin is { Count: > 0 } origin
             && !(Uri.TryCreate(origin, UriKind.Absolute, out var site)

@@ -72,5 +72,5 @@ internal sealed class BalanceLeader : IScheduler
             ? null
             : this.TransferGoal(
                 Name, info, target,
-                $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} {view.LeaderScore(target):0.#}");
+                $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} has {view.LeaderScore(target):0.#}");
 }

@@ -41,7 +41,8 @@ internal sealed class BalanceRegion : IScheduler
                 if (target == 0 || !IsWorthIt(view, info, source, target, tolerance))
                     continue;
                 var goal = this.MoveGoal(
-                    Name, info, source, target, $"store {source} has the score {score:0}, and store {target} {view.RegionScore(target):0}");
+                    Name, info, source, target,
+                    $"store {source} has the score {score:0}, and store {target} has {view.RegionScore(target):0}");
                 return new Proposal(goal, goal.Reason);
             }
         }

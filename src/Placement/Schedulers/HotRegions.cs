@@ -43,7 +43,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             if (difference < Tolerance * LoadOf(view, source) || load > difference * (1 - Tolerance))
                 continue;
             var reason = $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(areReads ? "reads" : "writes")}, "
-                + $"and store {target} {LoadOf(view, target) / 1024:0}";
+                + $"and store {target} has {LoadOf(view, target) / 1024:0}";
             var goal = areReads ? this.TransferGoal(Kind, info, target, reason) : this.MoveGoal(Kind, info, source, target, reason);
             return new Proposal(goal, reason);
         }

@@ -1,5 +1,4 @@
 using Microsoft.AspNetCore.Http;
-using TiKvActors.Monitoring;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;
@@ -48,7 +47,7 @@ internal static class StoreChanges
         return Task.FromResult(new Change(
             $"Remove store {id}",
             [
-                $"PD moves the {Format.Count(store.Regions, "replica")} of this store ({Sizes.Text(store.RegionsSize)}) to other stores.",
+                $"PD moves the {Format.Count(store.Regions, "replica")} of this store to other stores.",
                 "You can cancel until the last one has left. After that, the store can never return with its data directory.",
             ],
             async () =>

@@ -7,7 +7,7 @@ const charts = new Map();
 
 const round = value => Number(value.toPrecision(3)).toLocaleString('en');
 const clock = millis => new Date(millis).toISOString().slice(11, 19);
-const color = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
+const style = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
 const units = {
   count: round,
@@ -19,11 +19,11 @@ const units = {
 };
 
 function commonOptions() {
-  const text = { color: color('--muted'), fontSize: 11 };
+  const text = { color: style('--muted'), fontSize: 11, fontFamily: style('--bs-body-font-family') };
   return {
     text,
-    axis: { axisLine: { lineStyle: { color: color('--line') } }, axisTick: { show: false } },
-    tooltip: { confine: true, backgroundColor: color('--surface'), borderColor: color('--line'), textStyle: { color: color('--text') } },
+    axis: { axisLine: { lineStyle: { color: style('--line') } }, axisTick: { show: false } },
+    tooltip: { confine: true, backgroundColor: style('--surface'), borderColor: style('--line'), textStyle: { color: style('--text') } },
   };
 }
 
@@ -31,21 +31,24 @@ function lineOptions(data) {
   const { text, axis, tooltip } = commonOptions();
   const format = units[data.unit];
   const first = Math.min(data.now - SHORTEST_TIME_AXIS_MS, ...data.series.map(series => series.data[0]?.[0] ?? data.now));
-  const isFlat = data.series.every(series => series.data.every(([, value]) => !value));
+  const highest = Math.max(0, ...data.series.map(series => Math.max(0, ...series.data.map(([, value]) => value ?? 0))));
+  const isFlat = highest === 0;
   return {
     animation: false,
     useUTC: true,
     color: SERIES_COLORS,
-    grid: { left: 12, right: 16, top: 12, bottom: 34 },
-    legend: { type: 'scroll', bottom: 4, icon: 'circle', itemWidth: 8, itemHeight: 8, textStyle: text, pageTextStyle: text },
+    grid: { left: 14, right: 16, top: 6, bottom: 30, outerBoundsMode: 'same' },
+    legend: { type: 'scroll', bottom: 2, icon: 'circle', itemWidth: 8, itemHeight: 8, textStyle: text, pageTextStyle: text },
     tooltip: { ...tooltip, trigger: 'axis', valueFormatter: value => (value == null ? '–' : format(value)) },
     xAxis: { ...axis, type: 'time', min: first, max: data.now, splitNumber: 3, axisLabel: { ...text, hideOverlap: true } },
     yAxis: {
       type: 'value',
       max: isFlat ? { count: 3, micros: 3000, bytes: 3072 }[data.unit] : null,
       splitNumber: 3,
-      axisLabel: { ...text, formatter: format },
-      splitLine: { lineStyle: { color: color('--line') } },
+      // Steps of bytes are powers of two, so that their labels are round.
+      interval: data.unit === 'bytes' && !isFlat ? 2 ** Math.ceil(Math.log2(highest / 4)) : null,
+      axisLabel: { ...text, formatter: format, showMaxLabel: data.unit !== 'bytes' },
+      splitLine: { lineStyle: { color: style('--line') } },
     },
     series: data.series.map(series => ({ ...series, id: series.name, type: 'line', showSymbol: false, lineStyle: { width: 1.6 } })),
   };
@@ -58,10 +61,10 @@ function heatOptions(data, width) {
   // The color follows the square root, so that warm ranges can be seen beside a hot one.
   const cells = data.values.flatMap((value, i) => (value > 0 ? [[i % columns, Math.floor(i / columns), value, Math.sqrt(value)]] : []));
   const indexes = count => Array.from({ length: count }, (_, i) => i);
-  const labelWidth = Math.min(230, width / 3);
+  const labelWidth = Math.min(210, width / 3.5);
   return {
     animation: false,
-    grid: { left: labelWidth + 20, right: 16, top: 14, bottom: 30, show: true, borderWidth: 0, backgroundColor: color('--heat-0') },
+    grid: { left: labelWidth + 20, right: 16, top: 14, bottom: 30, show: true, borderWidth: 0, backgroundColor: style('--heat-0') },
     tooltip: {
       ...tooltip,
       formatter: ({ value: [column, row, value] }) => `<b>${units[data.unit](value)}${data.suffix}</b><br>`
@@ -81,9 +84,9 @@ function heatOptions(data, width) {
       dimension: 3,
       min: 0,
       max: cells.reduce((max, cell) => Math.max(max, cell[3]), 1),
-      inRange: { color: indexes(5).map(i => color(`--heat-${i}`)) },
+      inRange: { color: indexes(5).map(i => style(`--heat-${i}`)) },
     },
-    series: [{ type: 'heatmap', data: cells, progressive: 0, emphasis: { itemStyle: { borderColor: color('--text') } } }],
+    series: [{ type: 'heatmap', data: cells, progressive: 0, emphasis: { itemStyle: { borderColor: style('--text') } } }],
   };
 }
 

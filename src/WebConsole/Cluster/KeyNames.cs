@@ -87,10 +87,16 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
     }
 
     /// <summary>Describes a region key, with its place.</summary>
-    public string Label(ByteString regionKey) =>
-        OfRegionKey(regionKey) is var key && key.Keyspace is null ? Format.Preview(key.Key, 48)
-        : key.Key.Length == 0 ? $"start of {key.Place}"
-        : $"{key.Place} · {Format.Preview(key.Key, 48)}";
+    public string Label(ByteString regionKey)
+    {
+        var key = OfRegionKey(regionKey);
+        if (key.Keyspace is null || key.Key.Length > 0)
+            return Format.Preview(key.Key, 48) + (key.Keyspace is null ? "" : $" ({key.Place})");
+        // The last keyspace ends where the next one would begin.
+        var before = uint.TryParse(key.Keyspace, CultureInfo.InvariantCulture, out var id) && keyspaces.All(k => k.Name != key.Keyspace)
+            ? keyspaces.FirstOrDefault(k => k.Id + 1 == id) : null;
+        return before is null ? $"start of {key.Place}" : $"end of {(key with { Keyspace = before.Name }).Place}";
+    }
 
     // The first bytes of a region key are those of its request key.
     private static bool IsEndOfKeyspace(ByteString start, ByteString end, UserKey after) =>
