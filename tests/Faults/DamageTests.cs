@@ -39,7 +39,7 @@ public sealed class DamageTests
             var whole = await File.ReadAllBytesAsync(file);
             await File.WriteAllBytesAsync(file, Flipped(whole, name == "CURRENT" ? 0 : whole.Length / 2));
             await using var playground = await StartAsync(data.Path, folder, Hocon, null);
-            Assert.Contains($"store 3 is down: corruption in {file}: ", playground.Output, StringComparison.Ordinal);
+            Assert.Contains($"node 3 is down: corruption in {file}: ", playground.Output, StringComparison.Ordinal);
             Assert.Contains(what, playground.Output, StringComparison.Ordinal);
             Assert.Contains("Replace it by a new store", playground.Output, StringComparison.Ordinal);
             await using var tikv = await ConnectAsync(playground);
@@ -49,10 +49,10 @@ public sealed class DamageTests
 
             await File.WriteAllBytesAsync(file, whole);
             await playground.TypeAsync("start 3");
-            await SaidAsync(playground, "store 3 is running", "", 1);
+            await SaidAsync(playground, "node 3 is running", "", 1);
             // From now on there is no majority without the repaired store.
             await playground.TypeAsync("stop 2");
-            await SaidAsync(playground, "store 2 is stopped", "", 1);
+            await SaidAsync(playground, "node 2 is stopped", "", 1);
             Assert.Equal(name, Encoding.UTF8.GetString((await client.GetAsync(Key(Rows)))!));
             // The store gets a new log entry, so that its log is not empty when the next damage is done.
             await client.PutAsync(Key(Rows), Encoding.UTF8.GetBytes($"{name} is mended"));
@@ -126,7 +126,7 @@ public sealed class DamageTests
             var other = sick == 3 ? 2 : 3;
             await playground.TypeAsync($"stop {other}");
             // From now on there is no majority without the damaged store.
-            await SaidAsync(playground, $"store {other} is stopped", "", 1);
+            await SaidAsync(playground, $"node {other} is stopped", "", 1);
             await ProgressAsync(load, writing, 200, playground);
             await playground.TypeAsync($"start {other}");
             await stop.CancelAsync();
@@ -138,14 +138,14 @@ public sealed class DamageTests
         fs.Set($"eio read store-2/{engine}/*");
         await using (var playground = await StartAsync(fs.Root, folder, Hocon, fs.Environment))
         {
-            await SaidAsync(playground, "store 2 is down: ", "Input/output error", 1);
-            await SaidAsync(playground, "store 2 is down: ", "Check the disk", 1);
+            await SaidAsync(playground, "node 2 is down: ", "Input/output error", 1);
+            await SaidAsync(playground, "node 2 is down: ", "Check the disk", 1);
             await using var tikv = await ConnectAsync(playground);
             var client = tikv.Raw;
             await RowsAreThereAsync(client);
             fs.Set();
             await playground.TypeAsync("start 2");
-            await SaidAsync(playground, "store 2 is running", "", 1);
+            await SaidAsync(playground, "node 2 is running", "", 1);
             Assert.Equal(0, await playground.TerminateAsync());
         }
 
@@ -196,7 +196,7 @@ public sealed class DamageTests
         await using var processes = PlaygroundProcess.Launch($"--data \"{root}\" --processes", PlaygroundProcess.FreePortOffset());
         await Eventually.TrueAsync(() => processes.Ready.IsCompleted, () => processes.Output);
         var file = Path.Combine(root, $"store-{store}", "raft", "CURRENT");
-        Assert.Contains($"store {store} is down: corruption in {file}: ", processes.Output, StringComparison.Ordinal);
+        Assert.Contains($"node {store} is down: corruption in {file}: ", processes.Output, StringComparison.Ordinal);
         await using var tikv = await ConnectAsync(processes);
         var client = tikv.Raw;
         await RowsAreThereAsync(client);
@@ -211,7 +211,7 @@ public sealed class DamageTests
         foreach (var store in stores)
         {
             var directory = Path.Combine(root, $"store-{store}");
-            Assert.Contains($"store {store} cannot start: corruption in {directory}", playground.Output, StringComparison.Ordinal);
+            Assert.Contains($"node {store} cannot start: corruption in {directory}", playground.Output, StringComparison.Ordinal);
         }
     }
 }

@@ -124,12 +124,12 @@ public sealed class DiskTests
 
         await using (var playground = await StartAsync(data.Path, folder, $"tikv.disk.reserve = {reserve}", null))
         {
-            await SaidAsync(playground, $"store 2 is down: the disk of {store}", "is full: ", 1);
+            await SaidAsync(playground, $"node 2 is down: the disk of {store}", "is full: ", 1);
             await using var tikv = await ConnectAsync(playground);
             await tikv.Raw.PutAsync(Key(1), Key(2));
             File.Delete(ballast);
             await playground.TypeAsync("start 2");
-            await SaidAsync(playground, "store 2 is running", "", 1);
+            await SaidAsync(playground, "node 2 is running", "", 1);
             Assert.Equal(0, await playground.TerminateAsync());
         }
     }

@@ -17,15 +17,15 @@ public class PlaygroundProcessesTests
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Raw;
         await client.PutAsync(Bytes("before"), Bytes("1"));
-        var process = await ProcessOfAsync(playground, $"store 2 is process (\\d+)");
+        var process = await ProcessOfAsync(playground, $"node 2 is process (\\d+)");
         Kill("KILL", process);
-        await Says(playground, $"store 2 (process {process}) ended with exit status 137");
+        await Says(playground, $"node 2 (process {process}) ended with exit status 137");
         await client.PutAsync(Bytes("meanwhile"), Bytes("2"));
         await playground.TypeAsync("start 2");
-        var next = await ProcessOfAsync(playground, "store 2 is running \\(process (\\d+)\\)");
+        var next = await ProcessOfAsync(playground, "node 2 is running \\(process (\\d+)\\)");
         Assert.NotEqual(process, next);
         await playground.TypeAsync("stop 3");
-        await Says(playground, "store 3 is stopped");
+        await Says(playground, "node 3 is stopped");
         Assert.Equal([Bytes("1"), Bytes("2")], await client.BatchGetAsync([Bytes("before"), Bytes("meanwhile")]));
         Assert.Equal(0, await playground.TerminateAsync());
         Assert.False(IsAlive(next));
@@ -37,7 +37,7 @@ public class PlaygroundProcessesTests
         await using var playground = await StartAsync("--ephemeral");
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Raw;
-        var process = await ProcessOfAsync(playground, "store 3 is process (\\d+)");
+        var process = await ProcessOfAsync(playground, "node 3 is process (\\d+)");
         Kill("STOP", process);
         await client.PutAsync(Bytes("k"), Bytes("v"));
         Kill("CONT", process);
@@ -54,7 +54,7 @@ public class PlaygroundProcessesTests
         await using (var playground = await StartAsync($"--data \"{data.Path}\""))
         {
             for (var store = 1; store <= 3; store++)
-                processes.Add(await ProcessOfAsync(playground, $"store {store} is process (\\d+)"));
+                processes.Add(await ProcessOfAsync(playground, $"node {store} is process (\\d+)"));
             await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
             var client = tikv.Raw;
             await client.PutAsync(Bytes("k"), Bytes("v"));

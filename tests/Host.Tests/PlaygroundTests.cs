@@ -58,16 +58,16 @@ public class PlaygroundTests
         Assert.Contains("\"ready\":true", await http.GetStringAsync(new Uri($"{second}/ready")), StringComparison.Ordinal);
         await playground.TypeAsync("stop 2");
         await Eventually.TrueAsync(
-            () => playground.Output.Contains("store 2 is stopped", StringComparison.Ordinal), () => playground.Output);
+            () => playground.Output.Contains("node 2 is stopped", StringComparison.Ordinal), () => playground.Output);
         await Assert.ThrowsAsync<HttpRequestException>(() => http.GetStringAsync(new Uri($"{second}/alive")));
         for (var i = 0; i < 100; i++)
             await client.PutAsync(Bytes($"key{i}"), Bytes($"value{i}"));
         await playground.TypeAsync("start 2");
         await Eventually.TrueAsync(
-            () => playground.Output.Contains("store 2 is running", StringComparison.Ordinal), () => playground.Output);
+            () => playground.Output.Contains("node 2 is running", StringComparison.Ordinal), () => playground.Output);
         await playground.TypeAsync("stop 3");
         await Eventually.TrueAsync(
-            () => playground.Output.Contains("store 3 is stopped", StringComparison.Ordinal), () => playground.Output);
+            () => playground.Output.Contains("node 3 is stopped", StringComparison.Ordinal), () => playground.Output);
         for (var i = 0; i < 100; i++)
             Assert.Equal(Bytes($"value{i}"), await client.GetAsync(Bytes($"key{i}")));
         Assert.Equal(0, await playground.TerminateAsync());

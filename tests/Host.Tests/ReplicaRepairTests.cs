@@ -33,10 +33,10 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         foreach (var number in new[] { 2, 3 })
         {
             await playground.TypeAsync($"stop {number}");
-            await SaidAsync($"store {number} is stopped");
+            await SaidAsync($"node {number} is stopped");
             Delete(Path.Combine(data.Path, $"store-{number}"), "key"u8);
             await playground.TypeAsync($"start {number}");
-            await SaidAsync($"store {number} is running");
+            await SaidAsync($"node {number} is running");
         }
 
         Assert.Equal(0, (await CtlAsync("config", "set", "verify-interval", "200ms")).ExitCode);

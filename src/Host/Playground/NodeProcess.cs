@@ -81,7 +81,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         {
             messages(string.Create(
                 CultureInfo.InvariantCulture,
-                $"store {number} did not stop within {_stopTimeout.TotalSeconds:0} s: killing process {child.Process.Id}"));
+                $"node {number} did not stop within {_stopTimeout.TotalSeconds:0} s: killing process {child.Process.Id}"));
             await KillAsync();
         }
     }
@@ -118,7 +118,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         try
         {
             if (_child is not { HasEnded: false } child)
-                throw new CommandException(ExitCode.Failed, $"store {number} is not running");
+                throw new CommandException(ExitCode.Failed, $"node {number} is not running");
             await child.WriteLineAsync(line);
             return await child.AnswerAsync();
         }
@@ -137,7 +137,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     private async Task SignalAsync(string signal)
     {
         if (_child is not { HasEnded: false } child)
-            throw new CommandException(ExitCode.Failed, $"store {number} is not running");
+            throw new CommandException(ExitCode.Failed, $"node {number} is not running");
         using var kill = Process.Start("kill", string.Create(CultureInfo.InvariantCulture, $"-{signal} {child.Process.Id}"));
         await kill.WaitForExitAsync();
     }
@@ -273,7 +273,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             else if (line.StartsWith(NodeRunner.Refusal, StringComparison.Ordinal))
                 CompleteAnswer(a => a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..])));
             else
-                _messages($"store {_number}: {line}");
+                _messages($"node {_number}: {line}");
         }
 
         private void CompleteAnswer(Action<TaskCompletionSource<string>> settle)
@@ -300,7 +300,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
                 }
             }
 
-            _messages($"store {_number}: {line}");
+            _messages($"node {_number}: {line}");
         }
 
         private void OnExit()
@@ -313,7 +313,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
                 if (words.StartsWith("tkv: ", StringComparison.Ordinal))
                     words = words["tkv: ".Length..];
                 var text = _isServing || words.Length == 0
-                    ? $"store {_number} (process {Process.Id}) ended with exit status {Process.ExitCode}"
+                    ? $"node {_number} (process {Process.Id}) ended with exit status {Process.ExitCode}"
                     : words;
                 var wasServing = _isServing;
                 if (!_answer.TrySetException(new CommandException(

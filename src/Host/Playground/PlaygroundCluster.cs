@@ -83,8 +83,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
 
     private static string Describe(IPlaygroundNode node) =>
         node.ProcessId is { } process
-            ? string.Create(CultureInfo.InvariantCulture, $"store {node.Number} is process {process}")
-            : $"store {node.Number} is in this process";
+            ? string.Create(CultureInfo.InvariantCulture, $"node {node.Number} is process {process}")
+            : $"node {node.Number} is in this process";
 
     /// <summary>Starts all stores that can start. The others are reported, and the cluster serves without them.</summary>
     /// <exception cref="CommandException">The cluster can't serve without the stores that failed.</exception>
@@ -95,7 +95,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         var starting = _nodes.Select(TryStartAsync).ToList();
         var starts = await WaitAsync(Task.WhenAll(starting), () => Task.FromResult(string.Join(
             "; ",
-            _nodes.Where((_, i) => !starting[i].IsCompleted).Select(n => $"store {n.Number} is still opening its directory and ports"))));
+            _nodes.Where((_, i) => !starting[i].IsCompleted).Select(n => $"node {n.Number} is still opening its directory and ports"))));
         var down = _nodes.Zip(starts, (node, failure) => (node.Number, Failure: failure)).Where(s => s.Failure is not null).ToList();
         if (down.Count == 0)
             return;
@@ -112,12 +112,12 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         var reasons = down.Select(s => (s.Number, Failures.Describe(s.Failure!).Message)).ToList();
         if (obstacle is not null)
         {
-            var why = string.Join('\n', reasons.Select(r => $"store {r.Number} cannot start: {r.Message}"));
+            var why = string.Join('\n', reasons.Select(r => $"node {r.Number} cannot start: {r.Message}"));
             throw new CommandException(Failures.Describe(down[0].Failure!).ExitCode, $"{why}\n{obstacle}");
         }
 
         foreach (var (number, reason) in reasons)
-            _output.Alert($"store {number} is down: {reason}");
+            _output.Alert($"node {number} is down: {reason}");
         var retries = string.Join(", ", down.Select(s => $"'start {s.Number}'"));
         _output.Message($"the other stores are running; enter {retries} to try again");
     }
@@ -179,7 +179,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private static async Task<string> MissingAsync(string ofCluster, IEnumerable<IPlaygroundNode> running)
     {
         var stores = await Task.WhenAll(
-            running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; store {n.Number}: {what}" : ""));
+            running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; node {n.Number}: {what}" : ""));
         return ofCluster + string.Concat(stores);
     }
 
@@ -226,7 +226,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
 
             var process = node is { IsRunning: true, ProcessId: { } id } ? $" (process {id})" : "";
             // Name the address, by which the store is found in the lists of the cluster. Its id may differ from its number.
-            _output.Message($"store {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}");
+            _output.Message($"node {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}");
             // The user has probably opened the console of the first store.
             if (!node.IsRunning && _nodes.Find(n => n.IsRunning) is { } next && next.Number > node.Number
                 && PlaygroundAddress.ManagementOf(next.Number, _options) is { Enabled: true } console)

@@ -59,7 +59,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             throw new CommandException(ExitCode.Failed, problem);
         }
 
-        _host.Restarting += reason => messages($"store {number} starts again: {reason.Why}");
+        _host.Restarting += reason => messages($"node {number} starts again: {reason.Why}");
         _ = ReportEndAsync(_host);
         try
         {
@@ -140,7 +140,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
         catch (StorageException e)
         {
-            messages($"store {number} is down: {e.Message}");
+            messages($"node {number} is down: {e.Message}");
         }
     }
 

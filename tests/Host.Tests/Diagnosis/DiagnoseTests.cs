@@ -29,7 +29,7 @@ public class DiagnoseTests
         await ReportAsync(tikv, r => r.Nodes.Any(n => n.LockWaits.Count > 0), new NodeReportRequest { WithLockWaits = true });
 
         await playground.TypeAsync("stop 2");
-        await PrintsAsync(playground, "store 2 is stopped");
+        await PrintsAsync(playground, "node 2 is stopped");
         var stopped = $"127.0.0.1:{2552 + playground.PortOffset}";
         var restored = await ReportAsync(tikv, r => r.Stores.Any(s => s.Store.Address == stopped && s.Regions == 0));
         Assert.Contains(stopped, Assert.Single(restored.Findings, f => f.Severity > Severity.Note).Problem, StringComparison.Ordinal);
@@ -54,7 +54,7 @@ public class DiagnoseTests
         await using var playground = await PlaygroundProcess.StartAsync(
             "--ephemeral --processes --stores 4", PlaygroundProcess.FreePortOffset());
         await using var tikv = new TikvClient(playground.Endpoints);
-        await PrintsAsync(playground, "store 4 is process");
+        await PrintsAsync(playground, "node 4 is process");
         await ReportAsync(tikv, r => r is { Stores.Count: 4, Findings.Count: 0 });
         await using var top = new TkvProcess($"ctl top --json --interval 1 --endpoint {playground.Endpoints}");
         await PrintsAsync(top, "\"health\":\"healthy\"");
@@ -115,7 +115,7 @@ public class DiagnoseTests
 
     private static void Kill(PlaygroundProcess playground, int store)
     {
-        var id = Regex.Match(playground.Output, $@"store {store} is process (\d+)").Groups[1].Value;
+        var id = Regex.Match(playground.Output, $@"node {store} is process (\d+)").Groups[1].Value;
         using var process = System.Diagnostics.Process.GetProcessById(int.Parse(id, CultureInfo.InvariantCulture));
         process.Kill();
     }
