@@ -58,6 +58,7 @@ public class HeatMapTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public void Old_columns_are_thinned_and_keep_their_totals_and_hot_regions()
     {
         var random = new Random(1);
