@@ -58,7 +58,7 @@ public sealed record TikvNodeOptions
     public int? InitialStores { get; set; }
 
     /// <summary>
-    /// For the command line only, which can run a node without ports for clients. The node of an application always needs them, so this is
+    /// Whether the node opens ports for clients. Only the command line sets this: the node of an application always needs them, so it is
     /// neither public nor read from a configuration. Null: as <c>tikv.grpc.enabled</c> says.
     /// </summary>
     internal bool? ServesClients { get; set; }
