@@ -60,8 +60,8 @@ public class DependencyTests
     public void Dependencies_between_the_folders_of_a_project_point_one_way(string project)
     {
         var types = new ArchLoader().LoadAssemblies(Assembly.Load(project)).Build().Types;
-        // Function pointers have no namespace.
-        var uses = types.SelectMany(t => t.Dependencies)
+        // Function pointers have no namespace. The Razor compiler puts helpers into namespaces of its own.
+        var uses = types.Where(t => !t.FullName.StartsWith("__Blazor", StringComparison.Ordinal)).SelectMany(t => t.Dependencies)
             .Where(d => d.Target is not ArchUnitNET.Domain.GenericParameter && d.Target.Namespace is not null)
             .GroupBy(
                 d => (From: d.Origin.Namespace.FullName, To: d.Target.Namespace.FullName), d => $"{d.Origin.Name} uses {d.Target.Name}")

@@ -14,7 +14,7 @@ internal static class PlaygroundCommand
     private const int MaxStores = 9;
     private const int DefaultStores = 3;
 
-    /// <summary>With one store more than a region has replicas, replicas move, and a store can be drained.</summary>
+    /// <summary>The demo has one store more than a region has replicas, so that replicas move, and a store can be removed.</summary>
     private const int DemoStores = 4;
 
     public static Command Create()

@@ -26,9 +26,10 @@ internal sealed class ManagementServer : IAsyncDisposable
 
     private ManagementServer(WebApplication web) => _web = web;
 
+    /// <param name="reword">Replaces the calls that the cluster's messages recommend by commands, for the console.</param>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>
-    public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings)
+    public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings, Func<string, string>? reword = null)
     {
         var builder = WebServer.NewBuilder(ConnectionKind.Management);
         builder.Services.AddRoutingCore();
@@ -37,6 +38,8 @@ internal sealed class ManagementServer : IAsyncDisposable
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
         Guard(web, host, settings);
+        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword ?? (message => message)));
+        web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         Map(web, host, settings);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
@@ -58,8 +61,6 @@ internal sealed class ManagementServer : IAsyncDisposable
 
     private static void Map(WebApplication web, TikvHost host, ManagementSettings settings)
     {
-        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings));
-        web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         web.MapGet("/alive", () => Results.Text("alive\n"));
         web.MapGet("/ready", () => ReadyAsync(host));
         web.MapGet("/safe-to-stop", () => SafeToStopAsync(host));

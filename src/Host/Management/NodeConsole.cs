@@ -2,11 +2,9 @@ using Akka.Event;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
-using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole;
-using TiKvActors.WebConsole.Cluster;
 
 namespace TiKvActors.Host.Management;
 
@@ -16,7 +14,7 @@ namespace TiKvActors.Host.Management;
 /// </summary>
 internal static class NodeConsole
 {
-    public static RequestDelegate Create(TikvHost host, ManagementSettings settings) => new ConsoleSite(new ConsoleOptions
+    public static RequestDelegate Create(TikvHost host, ManagementSettings settings, Func<string, string> reword) => new ConsoleSite(new()
     {
         // A certificate has the name by which others know the node, which may not be that of the listening address.
         Client = () => host.Clients is not { } ports ? null : new TikvClientOptions
@@ -30,7 +28,7 @@ internal static class NodeConsole
             Logging.GetLogger(host.System, "console").Info("{Action}", action);
         },
         ReportBug = bug => Logging.GetLogger(host.System, "console").Error(bug, "A page of the console has failed"),
-        Reword = CommandHints.Apply,
+        Reword = reword,
         AllowsChanges = settings.AllowsChanges,
         ReadsData = settings.Data != DataAccess.Off,
         WritesData = settings.Data == DataAccess.Write,

@@ -15,7 +15,7 @@ public sealed record ConsoleOptions
     public required Action<Exception> ReportBug { get; init; }
 
     /// <summary>Replaces the calls that a message of the cluster recommends by commands.</summary>
-    public Func<string, string> Reword { get; init; } = message => message;
+    public required Func<string, string> Reword { get; init; }
 
     /// <summary>Whether actions may change the cluster, apart from its keys.</summary>
     public bool AllowsChanges { get; init; }
