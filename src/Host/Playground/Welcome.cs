@@ -32,7 +32,7 @@ internal static class Welcome
             : Endpoints(options).Length > 0 ? $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n"
             : "";
         var store = Math.Min(2, options.Stores);
-        return $"{commands}Enter 'stop {store}' here to stop that node, and 'start {store}' to start it. Ctrl-C ends all.";
+        return $"{commands}Enter 'stop {store}' here to stop that node, 'start {store}' to start it. Ctrl-C ends all.";
     }
 
     /// <summary>Returns PD's addresses as clients take them; empty if the playground serves no clients.</summary>
