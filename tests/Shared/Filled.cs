@@ -44,6 +44,7 @@ internal static class Filled
         FieldType.Int32 => random.Next(int.MinValue, 0),
         FieldType.Int64 => random.NextInt64(long.MinValue, 0),
         FieldType.Double => random.NextDouble() + 1,
+        FieldType.Float => random.NextSingle() + 1,
         var type => throw new NotSupportedException($"{field.FullName}: {type}"),
     };
 
