@@ -57,7 +57,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             Roles = { Roles() },
             Version = typeof(NodeReporter).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion,
             StartedMillis = _records.StartedMillis,
-            Problems = { Problems() },
+            Problems = { Problems(tikv.Removed.IsCompletedSuccessfully ? await tikv.Removed.ConfigureAwait(false) : null) },
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
             RoundTrips = { roundTrips.Read() },
@@ -82,10 +82,11 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         ? Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal)
         : new[] { tikv.Settings.PdEnabled ? PdSingleton.Role : null, tikv.Settings.StoreEnabled ? "store" : null }.OfType<string>();
 
-    private IEnumerable<string> Problems()
+    /// <param name="removal">Why the node was removed from the cluster; null if it was not.</param>
+    private IEnumerable<string> Problems(string? removal)
     {
-        if (tikv.Removed is { IsCompletedSuccessfully: true } removed)
-            yield return removed.Result;
+        if (removal is not null)
+            yield return removal;
         foreach (var outage in NodeOutages.WithRemedies(tikv))
             yield return outage;
         foreach (var refusal in tikv.Refusals)

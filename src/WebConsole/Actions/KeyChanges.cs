@@ -1,4 +1,3 @@
-using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;

@@ -1,5 +1,4 @@
 using System.Text;
-using Spectre.Console;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
@@ -27,7 +26,12 @@ public class TopScreenTests
     {
         var busy = new NodeSample
         {
-            Millis = 1000, Reads = 1_234_567, Writes = 99_999, Errors = 12, WriteP99Micros = 12_345_678, Leaders = 33_333,
+            Millis = 1000,
+            Reads = 1_234_567,
+            Writes = 99_999,
+            Errors = 12,
+            WriteP99Micros = 12_345_678,
+            Leaders = 33_333,
             CpuMicros = 63_000_000,
         };
         var resources = new NodeResources { UsedBytes = 1023UL << 30, MemoryBytes = 3UL << 29 };
