@@ -26,7 +26,7 @@ internal static class UserSettings
 
     /// <summary>Returns the settings of all sources. An earlier source wins over a later one.</summary>
     public static Config Combine(IEnumerable<SettingSource> sources) =>
-        sources.Aggregate(Config.Empty, (all, next) => all.WithFallback(next.Config));
+        sources.Where(source => !source.Config.IsEmpty).Aggregate(Config.Empty, (all, next) => all.WithFallback(next.Config));
 
     /// <summary>Returns the setup that tells a node of this program where its settings come from.</summary>
     public static SettingOrigins OriginsOf(IReadOnlyList<SettingSource> sources) =>
