@@ -21,6 +21,8 @@ public class HeatMapTests
 
         // A short burst, half of which is served by a leader that then steps down. After it the region hibernates.
         await WriteAsync();
+        // A verification waits for all replicas. Otherwise the next leader might still apply these writes, and count them again.
+        await client.Admin.VerifyRegionAsync(hot.Region.Id);
         var follower = hot.Region.Peers.First(peer => peer.Id != hot.Leader!.Id);
         await client.Admin.TransferLeaderAsync(hot.Region.Id, follower.StoreId);
         await WriteAsync();

@@ -30,7 +30,10 @@ internal static class CommandHints
         (@"(listed in|check) tikv\.meta\.members", "$1 --seed (tikv.meta.members)"),
     ];
 
+    /// <summary>The parsed patterns. .NET's own cache is too small for them, and the console rewrites hundreds of texts.</summary>
+    private static readonly Regex[] _patterns = Array.ConvertAll(_hints, hint => new Regex(hint.Pattern));
+
     /// <summary>Returns the message with commands and options in place of the calls and settings that it recommends.</summary>
     public static string Apply(string message) =>
-        _hints.Aggregate(message, (text, hint) => Regex.Replace(text, hint.Pattern, hint.Replacement));
+        _hints.Index().Aggregate(message, (text, hint) => _patterns[hint.Index].Replace(text, hint.Item.Replacement));
 }

@@ -83,7 +83,7 @@ function heatOptions(data, width) {
       show: false,
       dimension: 3,
       min: 0,
-      max: cells.reduce((max, cell) => Math.max(max, cell[3]), 1),
+      max: cells.reduce((max, cell) => Math.max(max, cell[3]), 0) || 1,
       inRange: { color: indexes(5).map(i => style(`--heat-${i}`)) },
     },
     series: [{ type: 'heatmap', data: cells, progressive: 0, emphasis: { itemStyle: { borderColor: style('--text') } } }],
