@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using Grpc.Core;
 using Grpc.Net.Client;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
@@ -83,11 +84,11 @@ internal static class WarmUp
         await AnswerAsync(o => pd.GetStoreAsync(ask, o).ResponseAsync).ConfigureAwait(false);
 
         var key = new RawKeySpace(mode, KeyspaceId.Default).ToRequestKey("tkv"u8);
-        var get = new RawGetRequest { Context = new Context { ApiVersion = mode, Origin = RequestOrigin.Node }, Key = key };
+        var get = new RawGetRequest { Context = new Context { ApiVersion = mode, Sender = RequestSender.Node }, Key = key };
         // This region doesn't exist, so the write is refused. A write that succeeded would decide whether a new cluster of API mode v1 has
         // raw or transactional keys.
         var nowhere = new Context { ApiVersion = mode, RegionId = ulong.MaxValue, RegionEpoch = new RegionEpoch(), Peer = found?.Leader };
-        nowhere.Origin = RequestOrigin.Node;
+        nowhere.Sender = RequestSender.Node;
         var put = new RawPutRequest { Context = nowhere, Key = key, Value = key };
         await AnswerAsync(o => store.RawGetAsync(get, o).ResponseAsync).ConfigureAwait(false);
         await AnswerAsync(o => store.RawPutAsync(put, o).ResponseAsync).ConfigureAwait(false);

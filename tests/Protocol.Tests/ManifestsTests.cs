@@ -41,8 +41,8 @@ public partial class ManifestsTests
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [
-        "GetClusterInfoRequest", "GetClusterInfoResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse", "RegionResponse",
-        "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse", "SplitRegionsRequest", "SplitRegionsResponse",
+        "ClusterReportRequest", "GetClusterInfoRequest", "GetClusterInfoResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse",
+        "RegionResponse", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse", "SplitRegionsRequest", "SplitRegionsResponse",
         "WatchGlobalConfigRequest", "WatchGlobalConfigResponse",
     ];
 

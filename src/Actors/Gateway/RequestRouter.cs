@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Actors.Routing;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -64,8 +65,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         var context = request.Context?.Clone() ?? regions.NewContext();
         context.ReplicaRead = context.StaleRead = false;
         context.TraceParent = traceParent ?? context.TraceParent;
-        if (context.Origin == RequestOrigin.Client)
-            context.Origin = RequestOrigin.RoutedPart;
+        if (context.Sender == RequestSender.Client)
+            context.Sender = RequestSender.RoutedPart;
         try
         {
             return await RouteAsync(new RoutedCall(call, regions, context, tryReserveRow), request, maxResponseBytes);

@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -43,8 +44,8 @@ internal sealed class ActorTransport(
 
     public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
     {
-        if (request.Context.Origin == RequestOrigin.Client)
-            request.Context.Origin = RequestOrigin.Node;
+        if (request.Context.Sender == RequestSender.Client)
+            request.Context.Sender = RequestSender.Node;
         var isLocal = request.Context.Peer.StoreId == storeId;
         var loss = isLocal ? CancellationToken.None
             : _connections.LossOf(address) ?? throw new StoreUnreachableException(address, "the connection was lost");

@@ -94,18 +94,21 @@ internal static class TopCommand
         var reading = Console.IsInputRedirected ? Task.CompletedTask : EndOnKeyAsync(ending);
         try
         {
-            await screen.Live(Text.Empty).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom).StartAsync(async live =>
+            await using var next = snapshots.GetAsyncEnumerator();
+            for (var hasMore = await next.MoveNextAsync(); hasMore;)
             {
                 var width = screen.Profile.Width;
-                await foreach (var snapshot in snapshots)
+                var display = screen.Live(Text.Empty).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom);
+                await display.StartAsync(async live =>
                 {
-                    // A terminal that changes its width wraps the old lines anew, so they can't be overwritten in place.
-                    if (width != screen.Profile.Width)
-                        screen.Clear();
-                    width = screen.Profile.Width;
-                    live.UpdateTarget(TopScreen.Draw(snapshot, width, format, "Press q to quit."));
-                }
-            });
+                    do
+                        live.UpdateTarget(TopScreen.Draw(next.Current, width, format, "Press q to quit."));
+                    while ((hasMore = await next.MoveNextAsync()) && width == screen.Profile.Width);
+                });
+                // A display pads its lines to their greatest width so far, so a terminal of another width needs a new one.
+                if (hasMore)
+                    screen.Clear();
+            }
         }
         finally
         {

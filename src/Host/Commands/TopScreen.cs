@@ -16,6 +16,8 @@ internal static class TopScreen
     /// <summary>The width from which there is room for the free space, too.</summary>
     private const int Wide = 90;
 
+    private const int Usual = 80;
+
     private static readonly Style _dim = new(decoration: Decoration.Dim);
 
     /// <param name="footer">The last line; empty for none.</param>
@@ -64,7 +66,8 @@ internal static class TopScreen
     private static IEnumerable<IRenderable> Nodes(TopSnapshot snapshot, ClusterReport report, int width)
     {
         string[] header = ["node", "store", "read/s", "write/s", "err/s", "p99", "leads", "regions", "used", "cpu", "mem", "free"];
-        var shown = width >= Wide ? header.Length : header.Length - 1;
+        // A narrow terminal loses columns on the right, so that the nodes' addresses stay whole.
+        var shown = width >= Wide ? header.Length : width >= Usual ? header.Length - 1 : Math.Max(3, (width - 10) / 7);
         yield return Table(
             header[..shown], width, texts: 1,
             report.Nodes.Select(n => (Cells(snapshot, n)[..shown], n.Error.Length > 0 ? new Style(Color.Red) : Style.Plain)));

@@ -17,14 +17,16 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
 
     private string? WhyRefused(HttpRequest request)
     {
-        var host = request.Host.Host;
+        // Request.Host would decode an international name, and throw for a malformed one.
+        var authority = new HostString($"{request.Headers.Host}");
+        var host = authority.Host;
         if (!IPAddress.TryParse(host, out _) && !names.Contains("*")
             && !names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase))
             return $"this port does not answer to \"{host}\": use its IP address, or add the name to tikv.management.allowed-hosts";
         // The scheme is not compared, because a reverse proxy may have ended TLS.
         var isForeign = request.Headers.Origin is { Count: > 0 } origin
             && !(Uri.TryCreate(origin, UriKind.Absolute, out var site)
-                && site.Authority.Equals(request.Host.Value, StringComparison.OrdinalIgnoreCase));
+                && site.Authority.Equals(authority.Value, StringComparison.OrdinalIgnoreCase));
         // Another site may link to a page, but may not load it as a script or an image. Browsers send no Origin for those.
         var isEmbedded = $"{request.Headers["Sec-Fetch-Site"]}" is "cross-site" or "same-site"
             && !(HttpMethods.IsGet(request.Method) && request.Headers["Sec-Fetch-Dest"] == "document");

@@ -5,7 +5,6 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Grpc.Web;
-using TiKvActors.Storage.Resources;
 using Yarp.ReverseProxy.Forwarder;
 
 namespace TiKvActors.Host.Management;
@@ -17,6 +16,9 @@ namespace TiKvActors.Host.Management;
 internal sealed class ConsoleProxy : IAsyncDisposable
 {
     private const string TokenParameter = "token";
+
+    /// <summary>HTTP/2 has a lower limit for the length of a URL.</summary>
+    private static readonly ForwarderRequestConfig _http1 = new() { Version = HttpVersion.Version11 };
 
     private readonly string _session = NewSecret();
     private readonly WebApplication _web;
@@ -36,7 +38,7 @@ internal sealed class ConsoleProxy : IAsyncDisposable
     /// <exception cref="IOException">The port cannot be used.</exception>
     public static async Task<ConsoleProxy> StartAsync(Uri target, HttpMessageInvoker client, int port)
     {
-        var builder = WebServer.NewBuilder(ConnectionKind.Management);
+        var builder = ManagementServer.NewBuilder();
         builder.Services.AddHttpForwarder();
         builder.Listen($"{IPAddress.Loopback}", port, "the host", "--port", _ => { });
         var web = builder.Build();
@@ -87,7 +89,7 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         // The origin has been checked, and would be foreign to the node.
         http.Request.Headers.Remove("Origin");
         http.Request.Headers.Remove("Cookie");
-        var error = await http.RequestServices.GetRequiredService<IHttpForwarder>().SendAsync(http, $"{_target}", _client);
+        var error = await http.RequestServices.GetRequiredService<IHttpForwarder>().SendAsync(http, $"{_target}", _client, _http1);
         if (error != ForwarderError.None && !http.Response.HasStarted)
             await Results.Text($"{_target.Authority} does not answer.\n", statusCode: StatusCodes.Status502BadGateway).ExecuteAsync(http);
     }

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Akka.Cluster;
 using Akka.Event;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Actors.Membership;
@@ -31,7 +32,7 @@ internal sealed class ManagementServer : IAsyncDisposable
     /// <exception cref="IOException">The port cannot be used.</exception>
     public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings, Func<string, string>? reword = null)
     {
-        var builder = WebServer.NewBuilder(ConnectionKind.Management);
+        var builder = NewBuilder();
         builder.Services.AddRoutingCore();
         var configure = settings.Tls is { } tls
             ? WebServer.WithTls(tls, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };
@@ -49,6 +50,14 @@ internal sealed class ManagementServer : IAsyncDisposable
     {
         await _web.StopAsync();
         await _web.DisposeAsync();
+    }
+
+    /// <summary>Creates a server whose URLs have room for the longest key, with all its bytes escaped.</summary>
+    public static WebApplicationBuilder NewBuilder()
+    {
+        var builder = WebServer.NewBuilder(ConnectionKind.Management);
+        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Limits.MaxRequestLineSize = 128 * 1024);
+        return builder;
     }
 
     private static void Guard(WebApplication web, TikvHost host, ManagementSettings settings)

@@ -59,7 +59,7 @@ public sealed class RequestMonitor : IDisposable
     /// <returns>Null if the request is not watched: it is the cluster's own, or is not about data.</returns>
     internal WatchedRequest? Begin(IRegionRequest request, long arrivedAt)
     {
-        if (request.Context?.Origin == RequestOrigin.Node || RequestKind.Of(request) is not { } kind)
+        if (request.Context?.Sender == RequestSender.Node || RequestKind.Of(request) is not { } kind)
             return null;
         var trace = RequestTrace.IsEnabled ? StartTrace(kind, request.Context, arrivedAt) : null;
         return new WatchedRequest(request, kind, new RequestTimeline(Time, arrivedAt, trace));
@@ -71,7 +71,7 @@ public sealed class RequestMonitor : IDisposable
         timeline.End();
         var (result, seconds) = (RequestResult.Of(response), timeline.Seconds);
         // A routed request counts on the node that routes it, but only its parts pass the stages of a region.
-        if (request.Context?.Origin != RequestOrigin.RoutedPart)
+        if (request.Context?.Sender != RequestSender.RoutedPart)
         {
             (kind.IsWrite ? _writes : _reads).Add(seconds);
             if (result.IsFailure)
@@ -92,7 +92,7 @@ public sealed class RequestMonitor : IDisposable
         var isSampled = context is { TraceParent.Length: > 0 }
             && ActivityContext.TryParse(context.TraceParent, traceState: null, isRemote: true, out parent)
                 ? parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
-                : context?.Origin != RequestOrigin.RoutedPart && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
+                : context?.Sender != RequestSender.RoutedPart && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
         return isSampled
             ? RequestTrace.Start(kind.Name, parent, Time.GetUtcNow() - Time.GetElapsedTime(arrivedAt), Node, context?.RegionId ?? 0)
             : null;

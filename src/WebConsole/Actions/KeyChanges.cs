@@ -10,6 +10,8 @@ internal static class KeyChanges
     public static Task<Change> PutAsync(Visit visit)
     {
         var (key, value) = (Find(visit), visit.Query.Bytes("value") ?? []);
+        if (!visit.Query.Has("value"))
+            throw Query.Missing("value");
         var client = visit.Client(key.Keyspace);
         return Task.FromResult(new Change(
             $"Write a {Describe(key)}",
@@ -25,6 +27,7 @@ internal static class KeyChanges
             })
         {
             IsDestructive = true,
+            Warnings = WarningsFor(visit, key),
         });
     }
 
@@ -40,6 +43,7 @@ internal static class KeyChanges
         })
         {
             IsDestructive = true,
+            Warnings = WarningsFor(visit, key),
         });
     }
 
@@ -53,6 +57,10 @@ internal static class KeyChanges
         visit.RequirePd("This action");
         return visit.Keys.Choose(keyspace, kind, key);
     }
+
+    /// <summary>Returns what else follows if a key is written, deleted or split at.</summary>
+    public static IReadOnlyList<string> WarningsFor(Visit visit, UserKey key) => visit.Keys is { HasKeyspaces: false, Kinds.Count: > 1 }
+        ? [$"This is the cluster's first write, so it will have only {Format.Words(key.Kind)} keys for good."] : [];
 
     private static string Describe(UserKey key) =>
         $"{Format.Words(key.Kind)} key{(key.Keyspace is null ? "" : $" in keyspace {key.Keyspace}")}";

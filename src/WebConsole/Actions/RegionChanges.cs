@@ -1,4 +1,3 @@
-using Microsoft.AspNetCore.Http;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
@@ -18,7 +17,7 @@ internal static class RegionChanges
         var (storeId, _) = StoreChanges.Find(visit);
         var region = await FindAsync(visit);
         if (region.Peers.All(peer => peer.StoreId != storeId))
-            throw new RefusalException($"Store {storeId} has no replica of region {region.Id}.", StatusCodes.Status409Conflict);
+            throw RefusalException.Conflict($"Store {storeId} has no replica of region {region.Id}.");
         return new Change(
             $"Move the leader of region {region.Id} to store {storeId}",
             ["Requests to the region wait for a few milliseconds. No data moves.", "PD's schedulers may move the leader again later."],
@@ -50,7 +49,10 @@ internal static class RegionChanges
             {
                 var parts = await visit.Client(key.Keyspace).Admin.SplitRegionAsync(key.Key, key.Kind);
                 return $"The keys are now in regions {string.Join(" and ", parts.Select(part => part.Region.Id))}.";
-            });
+            })
+        {
+            Warnings = KeyChanges.WarningsFor(visit, key),
+        };
     }
 
     public static async Task<Change> PauseSchedulerAsync(Visit visit)

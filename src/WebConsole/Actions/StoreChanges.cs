@@ -1,4 +1,3 @@
-using Microsoft.AspNetCore.Http;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;
@@ -9,14 +8,17 @@ namespace TiKvActors.WebConsole.Actions;
 internal static class StoreChanges
 {
     /// <summary>The scheduler that drains a store.</summary>
-    public const string EvictLeader = "evict-leader";
+    private const string EvictLeader = "evict-leader";
 
-    public static Task<Change> DrainAsync(Visit visit)
+    public static async Task<Change> DrainAsync(Visit visit)
     {
         var (id, store) = Find(visit);
-        if (!visit.Report.Stores.Any(other => other != store && other.Condition == StoreCondition.Up))
-            throw new RefusalException($"No other store is up to take the leaders of store {id}.", StatusCodes.Status409Conflict);
-        return Task.FromResult(new Change(
+        var drained = await ListDrainedAsync(visit);
+        if (drained.Contains(id))
+            throw RefusalException.Conflict($"Store {id} is already drained.");
+        if (!visit.Report.Stores.Any(other => other != store && other.Condition == StoreCondition.Up && !drained.Contains(other.Store.Id)))
+            throw RefusalException.Conflict($"No store can take the leaders of store {id}: the others are drained or away.");
+        return new Change(
             $"Drain store {id}",
             [
                 $"PD moves the {Format.Count(store.Leaders, "leader")} of this store to other stores, and gives it no new ones.",
@@ -26,29 +28,37 @@ internal static class StoreChanges
             {
                 await visit.Admin.ChangeSchedulerAsync(new Scheduler { Name = EvictLeader, StoreId = id }, SchedulerChange.Add);
                 return "PD has begun to move the leaders away.";
-            }));
+            })
+        {
+            Warnings = drained.Count == 0 ? []
+                : ["Other stores are drained, too. A region keeps its leader if all of its replicas are on drained stores."],
+        };
     }
 
-    public static Task<Change> UndrainAsync(Visit visit)
+    public static async Task<Change> UndrainAsync(Visit visit)
     {
         var (id, _) = Find(visit);
-        return Task.FromResult(new Change($"Undrain store {id}", ["PD gives this store its share of the leaders again."], async () =>
+        if (!(await ListDrainedAsync(visit)).Contains(id))
+            throw RefusalException.Conflict($"Store {id} is not drained.");
+        return new Change($"Undrain store {id}", ["PD gives this store its share of the leaders again."], async () =>
         {
             await visit.Admin.ChangeSchedulerAsync(new Scheduler { Name = EvictLeader, StoreId = id }, SchedulerChange.Remove);
             return "The store may lead regions again.";
-        }));
+        });
     }
 
     public static Task<Change> RemoveAsync(Visit visit)
     {
         var (id, store) = Find(visit);
+        if (store.Condition == StoreCondition.Removing)
+            throw RefusalException.Conflict($"Store {id} is already being removed.");
         var others = visit.Report.Stores.Count(other => other != store && other.Condition == StoreCondition.Up);
         var replicas = visit.Report.Replication?.Replicas ?? 0;
         return Task.FromResult(new Change(
             $"Remove store {id}",
             [
                 $"PD moves the {Format.Count(store.Regions, "replica")} of this store to other stores.",
-                "You can cancel until the last one has left. After that, the store can never return with its data directory.",
+                "You can cancel until the last one has left, which may take only seconds. After that, the store can never return.",
             ],
             async () =>
             {
@@ -64,7 +74,9 @@ internal static class StoreChanges
 
     public static Task<Change> CancelRemovalAsync(Visit visit)
     {
-        var (id, _) = Find(visit);
+        var (id, store) = Find(visit);
+        if (store.Condition != StoreCondition.Removing)
+            throw RefusalException.Conflict($"Store {id} is not being removed.");
         return Task.FromResult(new Change($"Keep store {id}", ["The removal ends, and PD gives the store replicas again."], async () =>
         {
             await visit.Admin.CancelStoreRemovalAsync(id);
@@ -78,6 +90,13 @@ internal static class StoreChanges
         var id = visit.Query.Number("store") ?? throw Query.Missing("store");
         visit.RequirePd("This action");
         var status = visit.Report.Stores.FirstOrDefault(store => store.Store.Id == id);
-        return (id, status ?? throw RefusalException.NotFound($"There is no store {id}."));
+        return (id, status ?? throw RefusalException.NotFound($"There is no store {id}. It may have been removed."));
     }
+
+    /// <summary>Returns the ids of the stores that are drained, or being drained.</summary>
+    public static HashSet<ulong> DrainedIn(ListSchedulersResponse schedulers) =>
+        [.. schedulers.Schedulers.Where(status => status.Scheduler.Name == EvictLeader).Select(status => status.Scheduler.StoreId)];
+
+    private static async Task<HashSet<ulong>> ListDrainedAsync(Visit visit) =>
+        DrainedIn(await visit.Admin.ListSchedulersAsync(visit.Cancellation));
 }

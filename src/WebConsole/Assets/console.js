@@ -2,6 +2,7 @@
 'use strict';
 
 const REQUEST_TIMEOUT_MS = 30_000;
+const STALE_AFTER_MS = 5_000;
 const prefersDark = matchMedia('(prefers-color-scheme: dark)');
 
 function applyTheme() {
@@ -76,8 +77,20 @@ function removeUntil(first, end) {
 
 let updatedAt = new Date();
 
-async function refresh() {
+// Marks the page as out of date for a reason, or as current for null. An error page is never out of date.
+function setStale(reason) {
   const notice = document.getElementById('offline');
+  const text = `${reason} The page is as it was at ${updatedAt.toISOString().slice(11, 19)} UTC.`;
+  if (reason !== null && notice.textContent !== text)
+    notice.textContent = text;
+  notice.hidden = reason === null || document.querySelector('#page [role=alert]') !== null;
+  document.body.classList.toggle('stale', !notice.hidden);
+}
+
+async function refresh() {
+  const silent = 'This node does not answer. Every other node serves the console, too.';
+  // A frozen node neither answers nor refuses.
+  const patience = setTimeout(() => setStale(silent), STALE_AFTER_MS);
   try {
     const { ok, page } = await fetchPage(location.href, { headers: { 'X-Refresh': '1' } });
     if (!ok)
@@ -89,15 +102,12 @@ async function refresh() {
       morph(part, page.getElementById(part.id));
     document.dispatchEvent(new Event('console:update'));
     updatedAt = new Date();
-    notice.hidden = true;
+    setStale(null);
   } catch (error) {
-    const reason = error.name === 'Error' ? error.message : 'This node does not answer. Every other node serves the console, too.';
-    const text = `${reason} The page is as it was at ${updatedAt.toISOString().slice(11, 19)} UTC.`;
-    if (notice.textContent !== text)
-      notice.textContent = text;
-    notice.hidden = document.querySelector('#page [role=alert]') !== null;
+    setStale(error.name === 'Error' ? error.message : silent);
+  } finally {
+    clearTimeout(patience);
   }
-  document.body.classList.toggle('stale', !notice.hidden);
 }
 
 async function refreshForEver() {

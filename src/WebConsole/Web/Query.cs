@@ -41,6 +41,9 @@ internal sealed class Query
     public string With(string path, params (string Name, object? Value)[] changes) =>
         Url(path, _given.Where(p => changes.All(c => c.Name != p.Key)).Select(p => (p.Key, (object?)p.Value)).Concat(changes));
 
+    /// <summary>Returns whether a parameter is given, even if it is empty.</summary>
+    public bool Has(string name) => _given.ContainsKey(name);
+
     public string? Text(string name)
     {
         _read.Add(name);

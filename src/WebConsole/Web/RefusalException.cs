@@ -9,4 +9,7 @@ internal sealed class RefusalException(string message, int status = StatusCodes.
     public int Status => status;
 
     public static RefusalException NotFound(string message) => new(message, StatusCodes.Status404NotFound);
+
+    /// <summary>The request is well-formed, but does not fit the state of the cluster.</summary>
+    public static RefusalException Conflict(string message) => new(message, StatusCodes.Status409Conflict);
 }

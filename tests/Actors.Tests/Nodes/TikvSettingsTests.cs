@@ -68,7 +68,8 @@ public sealed partial class TikvSettingsTests
     private static string Here([CallerFilePath] string path = "") => path;
 
     [GeneratedRegex(
-        """(?:Count|Bytes|SizeOrAuto|Positive|NotNegative|Ticks|ReadBoolean|GetString|GetDouble)\((?<section>\w+), "(?<key>[a-z.-]+)"|"""
+        """(?:Count|Bytes|SizeOrAuto|Positive|NotNegative|Ticks|Ratio|ReadBoolean|GetString|GetDouble)"""
+            + """\((?<section>\w+), "(?<key>[a-z.-]+)"|"""
             + """(?<section>pd|raft|config)\.(?:ReadBoolean|ReadInt|GetStringList|GetString|GetDouble)\("(?<key>[a-z.-]+)"\)""")]
     private static partial Regex Read();
 }

@@ -25,9 +25,9 @@ module.exports = class Playground {
   }
 
   // Stops a store properly: it transfers its leaderships first.
-  stop = number => this.#tell(`stop ${number}`, `store ${number} is stopped`);
+  stop = number => this.#tell(`stop ${number}`, `node ${number} is stopped`);
 
-  startAgain = number => this.#tell(`start ${number}`, `store ${number} is running`);
+  startAgain = number => this.#tell(`start ${number}`, `node ${number} is running`);
 
   async kill(number) {
     const ended = this.#line(new RegExp(`^store ${number} .* ended`));
@@ -51,7 +51,7 @@ module.exports = class Playground {
   }
 
   #seen(line) {
-    for (const [, store, pid] of line.matchAll(/store (\d+) is (?:running \()?process (\d+)/g)) this.#pids.set(store, Number(pid));
+    for (const [, store, pid] of line.matchAll(/node (\d+) is (?:running \()?process (\d+)/g)) this.#pids.set(store, Number(pid));
     for (const watcher of this.#watchers) {
       if (!watcher.pattern.test(line)) continue;
       this.#watchers.delete(watcher);

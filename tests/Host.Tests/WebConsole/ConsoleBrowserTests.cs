@@ -107,8 +107,19 @@ public sealed class ConsoleBrowserTests
         await playground.TypeAsync(string.Create(CultureInfo.InvariantCulture, $"start {index + 1}"));
         await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
 
-        await playground.TerminateAsync();
-        await Expect(browser.Page.Locator("#offline")).ToContainTextAsync("The page is as it was at");
+        // The console's own node freezes, so its requests get neither an answer nor an error.
+        var own = $"{report.Nodes[(index + 1) % 3].Resources.ProcessId}";
+        await Process.Start("kill", ["-STOP", own]).WaitForExitAsync();
+        try
+        {
+            await Expect(browser.Page.Locator("#offline")).ToContainTextAsync("The page is as it was at", new() { Timeout = 15_000 });
+        }
+        finally
+        {
+            await Process.Start("kill", ["-CONT", own]).WaitForExitAsync();
+        }
+
+        await Expect(browser.Page.Locator("#offline")).ToBeHiddenAsync();
     }
 
     [BrowserFact]

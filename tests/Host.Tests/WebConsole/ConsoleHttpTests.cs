@@ -64,7 +64,9 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ("POST /actions/remove-store", 400, "store is missing"),
             ($"POST /actions/remove-store?store={store}&force=1", 400, "force is unknown"),
             ("POST /actions/drain-store?store=99999999", 404, "no store"),
-            ($"POST /actions/undrain-store?store={store}", 409, "evict-leader"),
+            ($"POST /actions/undrain-store?store={store}", 409, "is not drained"),
+            ($"POST /actions/cancel-removal?store={store}", 409, "is not being removed"),
+            ($"GET /key?key={string.Concat(Enumerable.Repeat("%5CxFF", 8193))}", 400, "8192"),
             ("POST /actions/cancel-removal?store=x", 400, "whole number"),
             ($"POST /actions/transfer-leader?store={store}&region=99999999", 404, "no region"),
             ($"POST /actions/split?region={region}", 400, "key is missing"),
@@ -89,6 +91,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
 
     [Theory]
     [InlineData("Host", "attacker.example", "allowed-hosts")]
+    [InlineData("Host", "xn--0", "allowed-hosts")]
     [InlineData("Origin", "http://attacker.example", "other web sites")]
     [InlineData("Origin", "http://127.0.0.1:1", "other web sites")]
     [InlineData("Origin", "null", "other web sites")]
@@ -140,7 +143,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     {
         using var request = new HttpRequestMessage(new HttpMethod(line.Split(' ')[0]), line.Split(' ')[1]);
         foreach (var (name, value) in headers)
-            request.Headers.Add(name, value);
+            request.Headers.TryAddWithoutValidation(name, value);
         using var response = await _http.SendAsync(request);
         return ((int)response.StatusCode, await response.Content.ReadAsStringAsync());
     }

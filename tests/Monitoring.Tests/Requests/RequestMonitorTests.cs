@@ -139,8 +139,8 @@ public sealed class RequestMonitorTests : IDisposable
     [Fact]
     public void Only_requests_of_clients_count()
     {
-        Assert.Null(_monitor.Begin(new ScanLockRequest { Context = new Context { Origin = RequestOrigin.Node } }, _time.GetTimestamp()));
-        Serve(new RawPutRequest { Context = new Context { Origin = RequestOrigin.RoutedPart } }, new RawPutResponse(), 500);
+        Assert.Null(_monitor.Begin(new ScanLockRequest { Context = new Context { Sender = RequestSender.Node } }, _time.GetTimestamp()));
+        Serve(new RawPutRequest { Context = new Context { Sender = RequestSender.RoutedPart } }, new RawPutResponse(), 500);
         Assert.Equal(new NodeSample(), TakeSample());
         Assert.Single(_monitor.SlowRequests());
     }
