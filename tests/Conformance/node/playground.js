@@ -30,7 +30,7 @@ module.exports = class Playground {
   startAgain = number => this.#tell(`start ${number}`, `node ${number} is running`);
 
   async kill(number) {
-    const ended = this.#line(new RegExp(`^store ${number} .* ended`));
+    const ended = this.#line(new RegExp(`^node ${number} .* ended`));
     process.kill(this.#pids.get(String(number)), 'SIGKILL');
     await ended;
   }
