@@ -37,12 +37,13 @@ public partial class ManifestsTests
 
     /// <summary>
     /// The requests and responses without a manifest, because actors do not exchange them. The gRPC layer answers these requests by sending
-    /// other ones to the actors. RegionResponse is only a part of a response.
+    /// other ones to the actors. RegionResponse and SlowRequest are only parts of responses.
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [
         "ClusterReportRequest", "GetClusterInfoRequest", "GetClusterInfoResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse",
-        "RegionResponse", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse", "SplitRegionsRequest", "SplitRegionsResponse",
+        "RegionResponse", "SlowRequest", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse", "SplitRegionsRequest",
+        "SplitRegionsResponse",
         "WatchGlobalConfigRequest", "WatchGlobalConfigResponse",
     ];
 
