@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Actors.Routing;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
