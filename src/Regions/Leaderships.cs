@@ -5,7 +5,7 @@ namespace TiKvActors.Regions;
 /// <summary>The regions that a store leads. Each region is changed only by its own peer. Thread-safe.</summary>
 internal sealed class Leaderships
 {
-    /// <summary>Limits the memory if nobody calls <see cref="TakeAll"/>.</summary>
+    /// <summary>The most ended leaderships that are kept until the next call of <see cref="TakeAll"/>.</summary>
     private const int MaxEnded = 10_000;
 
     private readonly ConcurrentDictionary<ulong, Leadership> _current = new();

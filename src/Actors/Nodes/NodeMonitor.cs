@@ -22,7 +22,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     /// <summary>How long another node may take to answer.</summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(2);
 
-    /// <summary>How often round trips are measured while nobody asks for reports, and at most while somebody does.</summary>
+    /// <summary>Round trips are measured at the long interval on an idle node, and at the short one while reports are read.</summary>
     private static readonly TimeSpan _idleProbeInterval = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan _busyProbeInterval = TimeSpan.FromSeconds(1);
 

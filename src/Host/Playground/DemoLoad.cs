@@ -19,7 +19,7 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
     private const int HotUsers = 400;
     private const int HotUsersPerSecond = 50;
 
-    /// <summary>One in so many users exists from the start. The others come later, so that regions go on splitting for minutes.</summary>
+    /// <summary>Only every fourth user exists at the start. The load adds the others, so regions keep splitting for minutes.</summary>
     private const int FirstUsersStep = 4;
 
     private const int ReadsPerBurst = 100;

@@ -23,7 +23,7 @@ internal static class Wording
         return finding;
     }
 
-    /// <summary>Returns "a, b and c". Of a long list, it names the first items and counts the others.</summary>
+    /// <summary>Returns "a, b and c". A long list ends with the number of the items that are left out.</summary>
     public static string List(IEnumerable<string> items)
     {
         var all = items.ToList();

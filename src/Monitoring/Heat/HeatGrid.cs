@@ -30,7 +30,7 @@ internal static class HeatGrid
         if (times.Count == 0)
             return new HeatMap();
         var records = stores.SelectMany(s => s.Records).Select(r => (Record: r, Profile: KeyProfile.Decode(r.Ranges))).ToList();
-        // With the regions' borders, a range that a store has merged is divided among rows by their numbers of regions.
+        // A store may have recorded several regions as one range. Their borders let the grid give each region an equal share.
         var borders = KeyBorders.Of(stores.SelectMany(s => KeyBorders.Decode(HeatRanges.Parser.ParseFrom(s.Borders)).Starts)
             .Concat(records.SelectMany(r => r.Profile.Borders.Starts)));
         var located = records.ConvertAll(r => new Located(r.Record.FromMillis, r.Record.ToMillis, r.Profile.Locate(borders)));

@@ -89,7 +89,7 @@ internal sealed class Query
         return end.IsEmpty || KeyRanges.Compare(start, end) < 0 ? (start, end) : throw Malformed("end", "after start");
     }
 
-    /// <summary>Refuses the request if it has a parameter that nobody has read.</summary>
+    /// <summary>Refuses the request if it has a parameter that the page or action has not read.</summary>
     public void RefuseUnknown()
     {
         if (_given.Keys.FirstOrDefault(name => !_read.Contains(name)) is not { } unknown)
