@@ -82,7 +82,7 @@ internal sealed class NodeConnections : IExtension
         /// <summary>One failed attempt is normal when nodes start together, so only the second one in a row is logged.</summary>
         private const int FailuresToLog = 2;
 
-        private readonly ILoggingAdapter _log = Context.GetLogger();
+        private readonly ILoggingAdapter _log = LiveLog.Of(Context);
         private readonly Dictionary<Address, long> _failures = [];
 
         protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(AssociationEvent));

@@ -15,7 +15,7 @@ internal interface IRegionEvents
     {
     }
 
-    /// <param name="isFirst">Whether the region is new, and has had no leader yet.</param>
+    /// <param name="isFirst">Whether this is the first term of a new region.</param>
     void BecameLeader(ulong regionId, ulong peerId, ulong term, bool isFirst)
     {
     }

@@ -20,6 +20,10 @@ public class LibraryMessageTests
     public void Library_names_only_calls_that_exist() => Assert.DoesNotContain(
         Find(@"(?<=AdminApi\.)\w+Async"), call => typeof(AdminApi).GetMethods().All(method => method.Name != call.Text));
 
+    [Fact]
+    public void Actors_of_a_node_log_through_adapters_that_follow_the_log_level() =>
+        Assert.DoesNotContain(Find(@"\bGetLogger\("), call => call.Path.Split(Path.DirectorySeparatorChar)[1] == "Actors");
+
     [Theory]
     [InlineData("AdminApi.AddMemberAsync(4, \"host-4:1\")", "./tkv ctl member add 4 host-4:1")]
     [InlineData("AdminApi.AddMemberAsync(ID, HOST:PORT)", "./tkv ctl member add ID HOST:PORT")]

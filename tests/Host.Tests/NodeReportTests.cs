@@ -40,7 +40,7 @@ public sealed class NodeReportTests(SharedPlayground playground)
         Assert.Equal(0, (await RunAsync("error", nodes[2])).ExitCode);
         Assert.NotEqual(0, (await RunAsync("loud")).ExitCode);
         Assert.NotEqual(0, (await RunAsync("error", nodes[1], "127.0.0.1:1")).ExitCode);
-        Assert.Equal((0, Lines("warning", "warning", "error")), await RunAsync("--json"));
+        Assert.Equal(["warning", "warning", "error"], (await ReportsAsync(new NodeReportRequest())).Select(n => n.LogLevel));
         Assert.Equal((0, Lines("warning", "warning", "warning")), await RunAsync("warning", "--json"));
         Assert.Matches($@"{nodes[2]} +warning", (await RunAsync()).Output);
     }

@@ -54,7 +54,7 @@ public sealed class TlsTests : IDisposable
         var command = $"console 127.0.0.1:{8558 + playground.PortOffset} --no-browser";
         Assert.Contains("If it uses TLS, give --cacert", (await RunAsync(command)).Output, StringComparison.Ordinal);
         await using var proxy = new TkvProcess($"{command} {TlsArguments("client")}");
-        await Says(proxy, "forwarding to");
+        await Says(proxy, "http://127.0.0.1:");
         var url = new Uri(proxy.Output.Split('\n').Single(line => line.StartsWith("http://", StringComparison.Ordinal)));
         using var browser = new HttpClient { BaseAddress = url };
         using var other = new HttpClient { BaseAddress = url };

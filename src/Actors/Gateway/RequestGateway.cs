@@ -37,7 +37,7 @@ internal sealed class RequestGateway : UntypedActor
 
     /// <summary>The account for senders that don't release the memory of their responses themselves.</summary>
     private readonly MemoryAccount _responses;
-    private readonly RegionLog _events = new(Context.GetLogger());
+    private readonly RegionLog _events = new(LiveLog.Of(Context));
     private readonly Dictionary<IActorRef, BatchReplies> _replies = [];
 
     // The requests that are not yet sent to their peers.

@@ -69,7 +69,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private readonly CrashedMembers _crashed = new();
     private readonly Dictionary<string, ulong> _groups = [];
     private readonly MonotonicClock _clock = new(TimeProvider.System);
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private ClusterEvent.CurrentClusterState? _viewSource;
     private ClusterView _view = ClusterView.None;
     private MemberPhase? _end;

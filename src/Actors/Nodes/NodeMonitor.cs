@@ -29,7 +29,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     private readonly TikvExtension _tikv;
     private readonly NodeRecords _records = NodeRecords.Get(Context.System);
     private readonly Cluster? _cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly RoundTrips _roundTrips;
     private readonly NodeReporter _reporter;
     private long _sampledAt = Stopwatch.GetTimestamp();

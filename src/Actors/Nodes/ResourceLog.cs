@@ -17,7 +17,7 @@ internal sealed class ResourceLog : UntypedActor, IWithTimers
 
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(2);
 
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private long _refused = FileDescriptors.RefusedConnections;
     private bool _wasRefusing;
     private bool _wasHeapFull;

@@ -71,7 +71,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private readonly TikvSettings _settings;
     private readonly TikvExtension _extension;
     private readonly MonotonicClock _clock;
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly HashSet<IActorRef> _parts = [];
     private IActorRef _slowWorker = null!;
     private StoreEngines? _engines;

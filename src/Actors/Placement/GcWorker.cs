@@ -38,7 +38,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     private readonly GatewaySettings _gateway;
     private readonly TimeSpan _interval;
     private readonly CancellationTokenSource _end = new();
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isRunning;
 
     public GcWorker(ulong clusterId, APIVersion mode, PdSettings settings)

@@ -94,7 +94,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly TimestampOracle<TimestampCaller> _timestamps;
     private readonly PdEvents _events = new(NodeRecords.Get(Context.System).Events);
     private readonly Random _schedulingRandom = new();
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly PdMetrics _metrics;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];

@@ -46,7 +46,7 @@ internal sealed class Applier : UntypedActor, IWithTimers
         var self = Self;
         _applier = new EntryApplier<IActorRef>(
             engine, batchBytes, (peer, message) => peer.Tell(message, self), () => self.Tell(Flush.Instance),
-            () => Timers!.StartSingleTimer("gathered", FlushGathered.Instance, gatherTime), new RegionLog(Context.GetLogger()),
+            () => Timers!.StartSingleTimer("gathered", FlushGathered.Instance, gatherTime), new RegionLog(LiveLog.Of(Context)),
             (peer, wanted) => hasher.Tell(new SlowWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer));
     }
 

@@ -21,7 +21,7 @@ internal sealed class Reader : UntypedActor
 
     private readonly MonotonicClock _clock;
     private readonly StoreQueues _queues;
-    private readonly RegionLog _events = new(Context.GetLogger());
+    private readonly RegionLog _events = new(LiveLog.Of(Context));
 
     public Reader(MonotonicClock clock, StoreQueues queues)
     {

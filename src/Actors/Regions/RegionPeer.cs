@@ -41,7 +41,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     private readonly StoreServices _services;
     private readonly PeerStart _start;
     private readonly IActorRef _applier;
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly string _writerId = Guid.NewGuid().ToString();
     private readonly RegionLog _events;
     private readonly PeerShell _shell;

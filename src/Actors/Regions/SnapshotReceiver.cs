@@ -22,7 +22,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     private readonly RaftMessage _announcement;
     private readonly IActorRef _peer;
     private readonly ActorSelection _source;
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private SnapshotPull? _pull;
 
     public SnapshotReceiver(StoreServices services, RaftMessage announcement, IActorRef peer, string address)

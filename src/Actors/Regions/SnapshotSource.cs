@@ -33,7 +33,7 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         var self = Self;
         _offers = new SnapshotOffers<IActorRef>(
             engine, settings.ChunkTimeout, clusterId, storeId, (peer, message) => peer.Tell(message, self),
-            new RegionLog(Context.GetLogger()));
+            new RegionLog(LiveLog.Of(Context)));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;

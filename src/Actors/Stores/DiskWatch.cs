@@ -57,7 +57,7 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     private readonly Func<string, long> _freeSpace;
     private readonly StoreEngines _engines;
     private readonly DiskState _state;
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isFreeSpaceUnknown;
 
     public DiskWatch(string directory, DiskSettings settings, Func<string, long> freeSpace, StoreEngines engines, DiskState state)

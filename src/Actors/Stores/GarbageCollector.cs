@@ -40,7 +40,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     private readonly KnownSafePoints _safePoints;
     private readonly CollectorSettings _settings;
     private readonly CollectedRegions _regions = new();
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
 
     /// <summary>The region that is being looked through; null if there is nothing to do.</summary>
     private Walk? _walk;

@@ -38,7 +38,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private readonly TimeSpan _interval;
     private readonly RegionCaller _regions;
     private readonly CancellationTokenSource _end = new();
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isCleaning;
 
     /// <summary>

@@ -35,7 +35,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected readonly TikvSettings _settings;
     protected readonly NodeState _node;
     protected readonly DamagedReplicas _damaged = new();
-    protected readonly ILoggingAdapter _log = Context.GetLogger();
+    protected readonly ILoggingAdapter _log = LiveLog.Of(Context);
     protected IActorRef _slowWorker = null!;
 
     // Set by OpenServices.
@@ -417,7 +417,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     TimeSpan IStoreHost<IActorRef>.Now => _services.Clock.Now;
 
-    IRegionEvents IStoreHost<IActorRef>.Events { get; } = new RegionLog(Context.GetLogger());
+    IRegionEvents IStoreHost<IActorRef>.Events { get; } = new RegionLog(LiveLog.Of(Context));
 
     IActorRef IStoreHost<IActorRef>.Start(PeerStart start)
     {

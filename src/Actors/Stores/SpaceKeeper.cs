@@ -36,7 +36,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     private readonly DiskSettings _settings;
     private readonly Func<string, long> _freeSpace;
     private readonly CancellationTokenSource _end = new();
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly Reclaimer _reclaimer;
     private bool _isWorking;
 

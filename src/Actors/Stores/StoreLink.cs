@@ -46,7 +46,7 @@ internal sealed class StoreLink : UntypedActor
     private readonly string _actorName;
     private readonly LinkSettings _settings;
     private readonly StoreQueues _queues;
-    private readonly ILoggingAdapter _log = Context.GetLogger();
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private string? _address;
     private ActorSelection? _store;
     private bool _flushing;

@@ -41,6 +41,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         Guard(web, host, settings);
         var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword ?? (message => message)));
         web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
+        web.Use(ExplainWrongMethodAsync);
         Map(web, host, settings);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
@@ -66,6 +67,17 @@ internal sealed class ManagementServer : IAsyncDisposable
         var guard = new BrowserGuard(
             settings.Tls is null ? [.. settings.HostNames, Cluster.Get(host.System).SelfAddress.Host ?? "localhost"] : ["*"]);
         web.Use((http, next) => _probes.Contains(http.Request.Path.Value) ? next(http) : guard.CheckAsync(http, next));
+    }
+
+    /// <summary>Adds the reason to a response with the status 405, which ASP.NET leaves empty.</summary>
+    private static async Task ExplainWrongMethodAsync(HttpContext http, RequestDelegate next)
+    {
+        await next(http);
+        if (http.Response is { StatusCode: StatusCodes.Status405MethodNotAllowed, HasStarted: false } response)
+        {
+            response.ContentType = "text/plain";
+            await response.WriteAsync($"this path takes only {response.Headers.Allow}\n");
+        }
     }
 
     private static void Map(WebApplication web, TikvHost host, ManagementSettings settings)

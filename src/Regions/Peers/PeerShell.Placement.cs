@@ -113,7 +113,7 @@ internal sealed partial class PeerShell
 
         BeginLeadership();
         _host.Counters.Raft.ElectionsWon.Add(1);
-        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term, isFirst: _peer.AppliedIndex <= RegionState.InitialLogIndex);
+        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term, isFirst: _peer.Term <= RegionState.InitialLogTerm + 1);
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
         MeasureIfDue();

@@ -58,7 +58,7 @@ internal static class RegionChanges
     public static async Task<Change> PauseSchedulerAsync(Visit visit)
     {
         var minutes = visit.Query.Number("minutes", max: MaxPauseMinutes) ?? DefaultPauseMinutes;
-        var scheduler = await FindSchedulerAsync(visit);
+        var scheduler = (await FindSchedulerAsync(visit)).Scheduler;
         return new Change(
             $"Pause {NameOf(scheduler)} for {Format.Count(minutes, "minute")}",
             ["The scheduler begins no operators until then. Running operators go on, and so do repairs of replicas."],
@@ -71,7 +71,10 @@ internal static class RegionChanges
 
     public static async Task<Change> ResumeSchedulerAsync(Visit visit)
     {
-        var scheduler = await FindSchedulerAsync(visit);
+        var status = await FindSchedulerAsync(visit);
+        var scheduler = status.Scheduler;
+        if (status.PausedMillis == 0)
+            throw RefusalException.Conflict($"The scheduler {NameOf(scheduler)} is not paused.");
         return new Change($"Resume {NameOf(scheduler)}", ["The scheduler may begin operators again."], async () =>
         {
             await visit.Admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Resume);
@@ -94,14 +97,14 @@ internal static class RegionChanges
             ?? throw RefusalException.NotFound($"There is no region {id}.");
     }
 
-    private static async Task<Scheduler> FindSchedulerAsync(Visit visit)
+    private static async Task<SchedulerStatus> FindSchedulerAsync(Visit visit)
     {
         var query = visit.Query;
         var wanted = new Scheduler { Name = query.Text("scheduler") ?? throw Query.Missing("scheduler") };
         (wanted.StoreId, (wanted.StartKey, wanted.EndKey)) = (query.Number("store") ?? 0, query.RegionRange());
         visit.RequirePd("This action");
         var running = await visit.Admin.ListSchedulersAsync(visit.Cancellation);
-        return running.Schedulers.Any(status => status.Scheduler.Equals(wanted))
-            ? wanted : throw RefusalException.NotFound($"No scheduler {NameOf(wanted)} is running.");
+        return running.Schedulers.FirstOrDefault(status => status.Scheduler.Equals(wanted))
+            ?? throw RefusalException.NotFound($"No scheduler {NameOf(wanted)} is running.");
     }
 }

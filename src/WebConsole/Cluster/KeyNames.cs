@@ -41,15 +41,16 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
     };
 
     /// <summary>Completes and checks what a user has chosen.</summary>
-    /// <param name="keyspace">A name; null for the default.</param>
+    /// <param name="keyspace">A name or an id; null for the default.</param>
     /// <exception cref="RefusalException">The cluster has no such keyspace or keys.</exception>
     public UserKey Choose(string? keyspace, KeyKind? chosen, byte[] key)
     {
         if (chosen is { } given && !Kinds.Contains(given))
             throw new RefusalException($"This cluster has no {Format.Words(given)} keys.");
-        var name = keyspace ?? (HasKeyspaces ? "DEFAULT" : null);
-        return name is null || keyspaces.Any(k => k.Name == name)
-            ? new UserKey(name, chosen ?? Kinds[0], key) : throw RefusalException.NotFound($"There is no keyspace {name}.");
+        if ((keyspace ?? (HasKeyspaces ? "DEFAULT" : null)) is not { } name)
+            return new UserKey(null, chosen ?? Kinds[0], key);
+        var found = keyspaces.FirstOrDefault(k => k.Name == name) ?? keyspaces.FirstOrDefault(k => $"{k.Id}" == name);
+        return new UserKey(found?.Name ?? throw RefusalException.NotFound($"There is no keyspace {name}."), chosen ?? Kinds[0], key);
     }
 
     /// <param name="key">A key that <see cref="Choose"/> has returned.</param>

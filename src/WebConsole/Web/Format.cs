@@ -45,9 +45,13 @@ internal static class Format
     public static string Sentence(string text) =>
         text.Length == 0 ? "" : char.ToUpperInvariant(text[0]) + text[1..] + (text[^1] is '.' or '?' ? "" : ".");
 
-    /// <summary>Escapes the first bytes of a key or value.</summary>
-    public static string Preview(ReadOnlySpan<byte> bytes, int limit = 96) =>
-        bytes.Length <= limit ? KeyText.Escape(bytes) : $"{KeyText.Escape(bytes[..limit])}…";
+    /// <summary>Escapes the first bytes of a key or value. Spaces at its ends are escaped too, because they would be invisible.</summary>
+    public static string Preview(ReadOnlySpan<byte> bytes, int limit = 96)
+    {
+        var text = bytes.Length <= limit ? KeyText.Escape(bytes) : $"{KeyText.Escape(bytes[..limit])}…";
+        text = text.StartsWith(' ') ? $@"\x20{text[1..]}" : text;
+        return text.EndsWith(' ') ? $@"{text[..^1]}\x20" : text;
+    }
 
     private static string Invariant(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Storage;
 using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
@@ -35,17 +36,21 @@ public sealed class NodeReportTests(ThreeNodes shared)
     }
 
     [Fact]
-    public async Task Requests_appear_in_the_history_of_the_leader()
+    public async Task Requests_appear_in_the_history_of_their_node()
     {
         var (leader, before) = (await _cluster.LeaderOfAsync(_prefix), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
-        await _cluster.Client.PutAsync(_prefix, "1");
+        // A request counts on the node that receives it, whatever its result.
+        await _cluster.Client.AskLeaderAsync(leader, new RawPutRequest { Key = TestClient.Key(_prefix) });
         var sample = await Eventually.NotNullAsync(
             async () => (await _cluster.ReportAsync(leader.Node, new NodeReportRequest { HistorySeconds = uint.MaxValue })).Samples
                 .FirstOrDefault(s => s.EndMillis > before - 2000 && s.Writes > 0),
             "a sample has the write");
         Assert.Equal(0, sample.EndMillis % 2000);
-        Assert.DoesNotContain(
-            0ul, new[] { sample.Millis, sample.WriteP99Micros, sample.Leaders, sample.CpuMicros, sample.MemoryBytes, sample.UsedBytes });
+        Assert.DoesNotContain(0ul, new[] { sample.Millis, sample.WriteP99Micros, sample.CpuMicros, sample.MemoryBytes, sample.UsedBytes });
+        await Eventually.TrueAsync(
+            async () => (await _cluster.ReportAsync((await _cluster.LeaderOfAsync(_prefix)).Node, new() { HistorySeconds = 2 })).Samples
+                .Any(s => s.Leaders > 0),
+            "a sample of the leader counts its regions");
     }
 
     [Fact]

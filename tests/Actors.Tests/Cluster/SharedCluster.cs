@@ -13,7 +13,11 @@ public abstract class SharedCluster(int nodes, string config = "") : IAsyncLifet
     /// <summary>Returns a new prefix. It sorts after all earlier ones, so no region boundary lies among its keys yet.</summary>
     public string NewPrefix() => $"t{++_prefixes:000}/";
 
-    public async Task InitializeAsync() => Cluster = await TestCluster.StartAsync(nodes, config);
+    public async Task InitializeAsync()
+    {
+        Cluster = await TestCluster.StartAsync(nodes, config);
+        await Eventually.TrueAsync(() => Cluster.Nodes.All(node => node.StoreId != 0), "all stores serve");
+    }
 
     public async Task DisposeAsync() => await Cluster.DisposeAsync();
 }

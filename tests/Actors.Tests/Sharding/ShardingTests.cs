@@ -97,7 +97,9 @@ public sealed partial class ShardingTests : IAsyncLifetime
                 await StaysAsync(customer, from.System);
         }
 
-        var reported = Assert.Single((await _cluster.ReportAsync(second, new() { WithShards = true })).Shards);
+        // A report leaves out the shards that are slow to answer.
+        var reported = await Eventually.NotNullAsync(
+            async () => (await _cluster.ReportAsync(second, new() { WithShards = true })).Shards.SingleOrDefault(), "shards are reported");
         Assert.Equal(("cart", 2u, 2u), (reported.TypeName, reported.Shards, reported.Entities));
 
         // The region gets another leader. New entities start on its node, and existing ones stay until a move is requested.

@@ -20,7 +20,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     [InlineData("/transactions", "Old versions are kept for")]
     [InlineData("/data?kind=transactional", "Read-only")]
     [InlineData("/key?key=absent&kind=transactional", "The key has no value")]
-    [InlineData("/events", "membership")]
+    [InlineData("/events?kind=membership", "joined the cluster")]
     [InlineData("/settings", "tikv.pd.replica-schedule-limit")]
     [InlineData("/assets/echarts.js", "echarts")]
     [InlineData("/assets/bootstrap.css", "Bootstrap")]
@@ -39,6 +39,8 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ("GET /assets/", 404, "no asset"),
             ("GET /assets/nothing.js", 404, "no asset"),
             ("POST /stores", 405, "Use GET"),
+            ("GET /cluster/members/x", 405, "takes only DELETE, PUT"),
+            ("POST /metrics", 405, "takes only GET"),
             ("GET /?minutes=61", 400, "from 1 to 60"),
             ("GET /?minutes=1&minutes=2", 400, "given twice"),
             ("GET /cluster?x=1", 400, "x is unknown"),
@@ -73,6 +75,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ($"POST /actions/split?region={region}&key=k&kind=transactional", 400, "only at a key between"),
             ("POST /actions/pause-scheduler?scheduler=balance-leader&minutes=0", 400, "minutes must be"),
             ("POST /actions/resume-scheduler?scheduler=absent", 404, "No scheduler absent"),
+            ("POST /actions/resume-scheduler?scheduler=balance-leader", 409, "is not paused"),
             ("POST /actions/leave?node=127.0.0.1:1", 404, "no member"),
             ("POST /actions/down", 400, "node is missing"),
             ("POST /actions/put-key?key=from-console&value=v", 403, "tikv.management.data = write"),
@@ -116,8 +119,9 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     public async Task Keys_and_values_are_never_markup()
     {
         const string Markup = "<img src=x onerror=alert(1)>\"'";
+        const string Value = "<img src=x id=value>";
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
-        await client.Raw.PutAsync(Markup, Markup);
+        await client.Raw.PutAsync(Markup, Value);
         var key = Uri.EscapeDataString(Markup);
         _http.DefaultRequestHeaders.Accept.ParseAdd("text/html");
         foreach (var url in new[] { $"/data?prefix={key}", $"/key?key={key}", $"/regions?key={key}", $"/data?keyspace={key}" })
@@ -126,10 +130,21 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             var page = await response.Content.ReadAsStringAsync();
             Assert.Contains(Markup, WebUtility.HtmlDecode(page));
             Assert.DoesNotContain("<img src=x", page);
+            if (url.StartsWith("/data?prefix", StringComparison.Ordinal) || url.StartsWith("/key", StringComparison.Ordinal))
+                Assert.Contains(Value, WebUtility.HtmlDecode(page));
             Assert.StartsWith("default-src 'self'", response.Headers.GetValues("Content-Security-Policy").Single());
         }
 
         await client.Raw.DeleteAsync(Markup);
+    }
+
+    [Fact]
+    public async Task Key_of_spaces_is_visible_in_a_keyspace_that_is_chosen_by_its_id()
+    {
+        await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
+        await client.Raw.PutAsync("  ", "blank");
+        Assert.Contains(@"\x20\x20", await _http.GetStringAsync("/data?keyspace=0"));
+        await client.Raw.DeleteAsync("  ");
     }
 
     private static async Task<string> StateAsync(TikvClient client) => string.Join('\n', [
