@@ -40,7 +40,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ("GET /assets/nothing.js", 404, "no asset"),
             ("POST /stores", 405, "Use GET"),
             ("GET /cluster/members/x", 405, "takes only DELETE, PUT"),
-            ("POST /metrics", 405, "takes only GET"),
+            ("POST /config", 405, "takes only GET"),
             ("GET /?minutes=61", 400, "from 1 to 60"),
             ("GET /?minutes=1&minutes=2", 400, "given twice"),
             ("GET /cluster?x=1", 400, "x is unknown"),
