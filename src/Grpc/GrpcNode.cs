@@ -134,7 +134,7 @@ public sealed class GrpcNode : IAsyncDisposable
         if (hasStore)
         {
             _store = await ListenAsync(
-                _settings.StorePort, "tikv.grpc.port", [StoreService(actors)],
+                _settings.StorePort, "tikv.grpc.port", StoreServices(actors),
                 _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }), pages: null).ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
             LocalStore = new LocalStore(actors, _rules, Advertised.Store, _settings.Common.MaxReceiveBytes);
@@ -158,10 +158,14 @@ public sealed class GrpcNode : IAsyncDisposable
         Serving = ServeAsync(actors, hasStore, isServer);
     }
 
-    private GrpcService StoreService(NodeActors actors)
+    private GrpcService[] StoreServices(NodeActors actors)
     {
         var service = new KvService(actors, _rules);
-        return new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service));
+        return
+        [
+            new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
+            new GrpcService(Protocol.Bulk.Descriptor, binder => Protocol.Bulk.BindService(binder, new BulkService(service))),
+        ];
     }
 
     private static GrpcService[] PdServices(NodeActors actors)
@@ -199,7 +203,7 @@ public sealed class GrpcNode : IAsyncDisposable
         {
             await _registration.WaitAsync(_closing.Token).ConfigureAwait(false);
             var mode = own.Node.Engines?.Ident?.ApiVersion ?? APIVersion.V2;
-            await WarmUp.OnceAsync([.. hasStore ? [StoreService(own)] : Array.Empty<GrpcService>(), .. PdServices(own)], mode, Report)
+            await WarmUp.OnceAsync([.. hasStore ? StoreServices(own) : [], .. PdServices(own)], mode, Report)
                 .WaitAsync(_closing.Token).ConfigureAwait(false);
         }
         catch (Exception e)

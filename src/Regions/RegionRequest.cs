@@ -38,8 +38,8 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     /// <returns>Null if every key that the request touches lies in the region, else <c>key_not_in_region</c>.</returns>
     public abstract Error? CheckKeys(Region region);
 
-    /// <returns>Null if the region accepts the request. During a flashback it accepts only the flashback's own requests.</returns>
-    public virtual Error? CheckFlashback(Region region) => RegionState.CheckFlashback(region, flags: 0);
+    /// <returns>Null if the region accepts the request. During a flashback or an import it accepts only their requests.</returns>
+    public virtual Error? CheckOpen(Region region) => RegionState.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
 
     /// <summary>Returns one of the region keys that the request reads or writes, to find out where the region's load is.</summary>
     /// <returns>Null or empty if there is none.</returns>
@@ -54,6 +54,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
 {
     /// <summary>True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.</summary>
     public abstract bool IsScan { get; }
+
+    /// <summary>True if the read doesn't count as load, because moving or splitting the region for it would be pointless.</summary>
+    public virtual bool IsBackground => false;
 
     /// <summary>
     /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory. After an exception,
@@ -76,9 +79,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
 
-    /// <summary>Also accepts reads below the flashback's start timestamp: a flashback doesn't change the versions that they see.</summary>
-    public override Error? CheckFlashback(Region region) =>
-        ReadTs != 0 && ReadTs < region.FlashbackStartTs ? null : base.CheckFlashback(region);
+    /// <summary>Also accepts reads from before the flashback or import, which don't change the versions that these reads see.</summary>
+    public override Error? CheckOpen(Region region) =>
+        ReadTs != 0 && ReadTs < (region.IsImporting ? region.ImportId : region.FlashbackStartTs) ? null : base.CheckOpen(region);
 
     /// <summary>Returns whether this request, if it reads at a timestamp, reads the key.</summary>
     public virtual bool Covers(ByteString key) => false;
@@ -119,6 +122,9 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
 
     /// <summary>The total size of keys and values.</summary>
     public abstract int Bytes { get; }
+
+    /// <summary>The timestamp of the committed versions that the request writes; 0 if it writes none.</summary>
+    public virtual ulong CommitTs => 0;
 
     public abstract void Succeed();
 
@@ -320,6 +326,9 @@ internal abstract class SplitRequest(Context context, TimeSpan deadline) : Regio
 
     public virtual Protocol.Pdpb.SplitReason Reason => Protocol.Pdpb.SplitReason.Admin;
 
+    /// <summary>Also accepts a split during an import. All parts are closed then.</summary>
+    public override Error? CheckOpen(Region region) => RegionState.CheckFlashback(region, flags: 0);
+
     /// <param name="regions">All regions that resulted from the split, in key order.</param>
     public abstract void Succeed(IReadOnlyList<Region> regions);
 
@@ -361,7 +370,7 @@ internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) :
 
     public override Error? CheckKeys(Region region) => null;
 
-    public override Error? CheckFlashback(Region region) => null;
+    public override Error? CheckOpen(Region region) => null;
 }
 
 /// <summary>
@@ -375,7 +384,19 @@ internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline
 
     public override Error? CheckKeys(Region region) => null;
 
-    public override Error? CheckFlashback(Region region) => null;
+    public override Error? CheckOpen(Region region) => null;
+}
+
+/// <summary>Closes the region for an import, or opens it again. The appliers decide: see <see cref="ImportFence"/>.</summary>
+internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence fence) : RegionRequest(context, deadline)
+{
+    public Fence Fence => fence;
+
+    public abstract void Succeed();
+
+    public override Error? CheckKeys(Region region) => null;
+
+    public override Error? CheckOpen(Region region) => null;
 }
 
 /// <summary>
@@ -387,7 +408,7 @@ internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegio
 
     public override Error? CheckKeys(Region region) => null;
 
-    public override Error? CheckFlashback(Region region) => null;
+    public override Error? CheckOpen(Region region) => null;
 
     public override void Fail(Error error) => events.PdStepFailed(Context.RegionId, "hash the replicas", error.Message);
 }

@@ -258,6 +258,8 @@ internal static class RegionState
             return $"{names}: only two different regions of a store can merge";
         if (source.IsInFlashback || target.IsInFlashback)
             return $"{names} during a flashback";
+        if (source.IsImporting || target.IsImporting)
+            return $"{names} during an import";
         if (source.MergeIsUnsettled || target.MergeIsUnsettled)
             return $"{names}: an earlier merge is not stored by all replicas yet";
         if (!IsBefore(source, target) && !IsBefore(target, source))
@@ -283,6 +285,8 @@ internal static class RegionState
         next.RegionEpoch.Version = Math.Max(source.RegionEpoch.Version, target.RegionEpoch.Version) + 1;
         next.GcSafePoint = Math.Max(source.GcSafePoint, target.GcSafePoint);
         next.FlashbackStartTs = Math.Max(source.FlashbackStartTs, target.FlashbackStartTs);
+        next.ImportId = Math.Max(source.ImportId, target.ImportId);
+        next.ErasedAt = Math.Max(source.ErasedAt, target.ErasedAt);
         next.MergeIndex = index;
         next.MergeIsUnsettled = true;
         return next;
@@ -297,7 +301,15 @@ internal static class RegionState
 
     private static Region NewPart(Region parent, Protocol.RaftCmdpb.SplitRequest ids)
     {
-        var part = new Region { Id = ids.NewRegionId, RegionEpoch = parent.RegionEpoch.Clone(), GcSafePoint = parent.GcSafePoint };
+        var part = new Region
+        {
+            Id = ids.NewRegionId,
+            RegionEpoch = parent.RegionEpoch.Clone(),
+            GcSafePoint = parent.GcSafePoint,
+            ImportId = parent.ImportId,
+            IsImporting = parent.IsImporting,
+            ErasedAt = parent.ErasedAt,
+        };
         for (var i = 0; i < parent.Peers.Count; i++)
             part.Peers.Add(new MetaPeer { Id = ids.NewPeerIds[i], StoreId = parent.Peers[i].StoreId, Role = parent.Peers[i].Role });
         return part;

@@ -222,7 +222,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private TimeSpan TimeoutOf(IRegionRequest request) => request switch
     {
         RawScanRequest or RawBatchScanRequest or RawDeleteRangeRequest or RawChecksumRequest or SplitRegionRequest
-            or ScanRequest or ResolveLockRequest =>
+            or ScanRequest or ResolveLockRequest or Protocol.IBulkRequest or FlashbackToVersionRequest =>
             environment.Limits.SlowAttemptTimeout,
         _ => environment.Limits.AttemptTimeout,
     };

@@ -7,6 +7,8 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+using TiKvActors.Transactions.Bulk;
 using TiKvActors.Transactions.Commands;
 using TiKvActors.Transactions.Raw;
 using TiKvActors.Transactions.Reads;
@@ -18,7 +20,8 @@ namespace TiKvActors.Transactions;
 /// Converts the messages of clients into requests that a region can execute. It checks them first, and then converts keys and values into
 /// the form that the engine stores.
 /// </summary>
-internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
+/// <param name="pins">Returns the pinned snapshots of the store's engine, if it has any.</param>
+internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<PinnedSnapshots?>? pins = null)
 {
     /// <summary>
     /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because the known time is
@@ -27,7 +30,11 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
     /// <param name="Now">The current time in milliseconds since 1970 UTC.</param>
-    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, long Now);
+    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, long Now, PdTime PdTime, Func<PinnedSnapshots?>? Pins)
+    {
+        /// <summary>About the timestamp that PD would issue now.</summary>
+        public ulong Timestamp => (ulong)TimestampLayout.Compose(PdTime.Milliseconds ?? Now, 0);
+    }
 
     /// <param name="Keys">The kind of keys in the request.</param>
     /// <param name="Check">Returns why the request is invalid, independently of its region; null if it is valid.</param>
@@ -86,7 +93,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         Txn<MvccGetByKeyRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new MvccGetByKey(m, at.Deadline, at.Scope)),
         Txn<MvccGetByStartTsRequest>((_, _) => null, (m, at) => new MvccGetByStartTs(m, at.Deadline, at.Scope)),
         Txn<DeleteRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => Write(m, new DeleteRangeResponse(), at, DeleteTxnRange(m.StartKey, m.EndKey, KeysOf(m, at)))),
+            (m, at) => Write(m, new DeleteRangeResponse(), at, DeleteTxnRange(m.StartKey, m.EndKey, KeysOf(m, at), at.Timestamp))),
         // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without
         // replicating that. Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the
         // whole range.
@@ -95,6 +102,10 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         .. TxnCommands.Requests.Select(Command),
         Of<SplitRegionRequest>(KeyKind.Unknown, CheckSplit, (m, at) => new RawSplit(m, SplitKeys(m, at.Scope.Mode), at.Deadline, at.Scope)),
         Of<ReadIndexRequest>(KeyKind.Unknown, (_, _) => null, (m, at) => new ReadIndex(m, at.Deadline, at.Scope)),
+        Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) => new ExportRows(m, at.Deadline, at.Scope, at.Pins?.Invoke())),
+        Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) => new FenceRegion(m, at.Deadline, at.Scope)),
+        new(typeof(ImportRowsRequest), KeyKind.Unknown, (m, mode) => ImportRows.Check((ImportRowsRequest)m, mode),
+            (m, at) => ImportRows.Create((ImportRowsRequest)m, at.Deadline, at.Scope)),
     ]).ToFrozenDictionary(served => served.Message);
 
     private static Handler Of<T>(KeyKind keys, Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
@@ -123,7 +134,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     {
         if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
-        var at = new Arrival(deadline, scope, clock.UnixMilliseconds);
+        var at = new Arrival(deadline, scope, clock.UnixMilliseconds, pdTime, pins);
         var (request, why) = _all[message.GetType()].Create(message, at);
         return request is not null && CheckTimestamp(message, request) is { } invalid ? (null, invalid) : (request, why);
     }
@@ -135,9 +146,12 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         : $"{message.Descriptor.Name} is not supported";
 
     /// <summary>Returns the kind of keys in a request that has passed <see cref="Check"/>. Unknown if it has no keys.</summary>
-    public static KeyKind KeysOf(IRegionRequest message) => message is SplitRegionRequest split
-        ? split.IsRawKv ? KeyKind.Raw : KeyKind.Transactional
-        : _all[message.GetType()].Keys;
+    public static KeyKind KeysOf(IRegionRequest message) => message switch
+    {
+        SplitRegionRequest split => split.IsRawKv ? KeyKind.Raw : KeyKind.Transactional,
+        IBulkRequest bulk => bulk.Kind,
+        _ => _all[message.GetType()].Keys,
+    };
 
     /// <summary>
     /// Refuses timestamps that are far in the future. Commit timestamps are chosen above all timestamps that were used for reads. After a
@@ -149,6 +163,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
         {
             (PrewriteRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
             (PessimisticLockRequest m, _) => Math.Max(m.StartVersion, m.ForUpdateTs),
+            (ImportRowsRequest m, _) => m.CommitTs,
+            (FenceRegionRequest m, _) => m.Fence.ImportId,
             (_, LatchedRequest latched) => latched.ReadTs,
             (_, ReadRequest read) => read.ReadTs,
             _ => 0ul,
@@ -169,7 +185,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
     /// Deletes all versions and locks in a range, without regard to transactions. If the range also contains data of another API version,
     /// that data is kept.
     /// </summary>
-    private static Request[] DeleteTxnRange(ByteString start, ByteString end, TxnKeys keys)
+    /// <param name="erasedAt">Fails the backups that began before this timestamp. 0 for a range that is never read again.</param>
+    private static Request[] DeleteTxnRange(ByteString start, ByteString end, TxnKeys keys, ulong erasedAt = 0)
     {
         var own = keys.PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));
         return [.. own.SelectMany(part => ColumnFamilies.OfData.Select(family => new Request
@@ -177,7 +194,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime)
             CmdType = CmdType.DeleteRange,
             DeleteRange = new Protocol.RaftCmdpb.DeleteRangeRequest
             {
-                Cf = ColumnFamilies.NameOf(family), StartKey = part.Start, EndKey = part.End,
+                Cf = ColumnFamilies.NameOf(family), StartKey = part.Start, EndKey = part.End, ErasedAt = erasedAt,
             },
         }))];
     }

@@ -51,7 +51,7 @@ internal sealed class RequestGateway : UntypedActor
     {
         _settings = settings;
         _node = node;
-        _factory = new RequestFactory(node.Clock, node.PdTime);
+        _factory = new RequestFactory(node.Clock, node.PdTime, () => node.Services?.Engines.Data.Pins);
         _admission = node.Requests;
         _routed = node.RoutedRequests;
         _responses = new MemoryAccount(node.ResponseMemory);

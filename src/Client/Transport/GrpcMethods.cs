@@ -44,7 +44,7 @@ internal static class GrpcMethods
         ServiceDescriptor[] services =
         [
             TikvpbReflection.Descriptor.Services[0], PdpbReflection.Descriptor.Services[0], KeyspacepbReflection.Descriptor.Services[0],
-            AdministrationReflection.Descriptor.Services[0],
+            AdministrationReflection.Descriptor.Services[0], BulkReflection.Descriptor.Services[0],
         ];
         foreach (var method in services.SelectMany(s => s.Methods).Where(m => !m.IsClientStreaming && !m.IsServerStreaming))
         {

@@ -104,7 +104,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         {
             RawGetRequest or RawBatchGetRequest or GetRequest or BatchGetRequest or RawGetKeyTTLRequest => _reads,
             RawScanRequest or RawBatchScanRequest or RawDeleteRangeRequest or RawChecksumRequest or ScanRequest or ScanLockRequest
-                or MvccGetByStartTsRequest => _scans,
+                or MvccGetByStartTsRequest or Protocol.IBulkRequest => _scans,
             // A lock request stays unanswered until the lock is free. The commit that frees the lock must not wait behind it.
             PessimisticLockRequest => _locks,
             _ => _writes,

@@ -152,7 +152,7 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules) : Tikv.
     }
 
     /// <summary>Passes a request to the leader of its region.</summary>
-    private async Task<TResponse> AskAsync<TResponse>(IRegionRequest request, ServerCallContext context)
+    public async Task<TResponse> AskAsync<TResponse>(IRegionRequest request, ServerCallContext context)
         where TResponse : IMessage
     {
         var time = CallTime.Of(context);

@@ -86,6 +86,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     /// <summary>Returns why the region can't take part in a merge now; empty if it can.</summary>
     private string WhyNotReady(RegionInfo info, ClusterView view) =>
         view.WhyNotMovable(info) is { Length: > 0 } why ? why
+        : info.Region.IsImporting ? "an import has closed it"
         : !info.IsSizeKnown ? "its size is not known yet"
         : info.IsBusy ? "it is busy"
         : _postponedAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval

@@ -122,6 +122,19 @@ public static class RegionErrors
         FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = startTs },
     };
 
+    /// <summary>Returns the error of a flashback, after which TiKV's clients don't try again, with a message about the import.</summary>
+    public static Error ImportInProgress(ulong regionId, ulong importId) => new()
+    {
+        Message = Text($"region {regionId} is closed until import {importId}, a restore or bulk load, is finished or aborted"),
+        FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = importId },
+    };
+
+    public static Error ImportEnded(ulong regionId, ulong importId) => new()
+    {
+        Message = Text($"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region"),
+        FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
+    };
+
     public static Error FlashbackNotPrepared(ulong regionId) => new()
     {
         Message = Text($"region {regionId} is not prepared for the flashback"),

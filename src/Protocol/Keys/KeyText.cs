@@ -39,6 +39,9 @@ public static class KeyText
     /// </exception>
     public static byte[] Parse(ReadOnlySpan<char> text)
     {
+        // Most lines of a large import are plain.
+        if (!text.Contains('\\') && new byte[text.Length] is var ascii && Ascii.FromUtf16(text, ascii, out _) == OperationStatus.Done)
+            return ascii;
         var bytes = new ArrayBufferWriter<byte>(Math.Max(1, text.Length));
         var rest = text;
         while (!rest.IsEmpty)

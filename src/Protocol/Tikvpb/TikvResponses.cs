@@ -8,6 +8,7 @@ namespace TiKvActors.Protocol.Tikvpb;
 public static class TikvResponses
 {
     private static readonly FrozenDictionary<Type, MessageParser> ByRequest = TikvpbReflection.Descriptor.Services[0].Methods
+        .Concat(BulkReflection.Descriptor.Services[0].Methods)
         .Where(m => m.InputType.ClrType.IsAssignableTo(typeof(IRegionRequest)))
         .ToFrozenDictionary(m => m.InputType.ClrType, m => m.OutputType.Parser);
 

@@ -16,7 +16,7 @@ internal abstract record ApplyEffect(ulong Index)
     /// <param name="RemovedSelf">This peer is no longer a member: its tombstone is in the batch, nothing more is applied.</param>
     internal sealed record PeersChanged(ulong Index, ConfChangeV2 Change, Region Region, bool RemovedSelf) : ApplyEffect(Index);
 
-    /// <param name="Region">The region with a new safe point, below which versions were removed.</param>
+    /// <param name="Region">The region with a new safe point or time of erasure, because versions were removed.</param>
     internal sealed record Collected(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <param name="Regions">All regions that resulted from the split, in key order.</param>
@@ -29,6 +29,9 @@ internal abstract record ApplyEffect(ulong Index)
 
     /// <summary>A flashback begins or ends.</summary>
     internal sealed record FlashbackChanged(ulong Index, Region Region) : ApplyEffect(Index);
+
+    /// <summary>An import has closed or opened the region.</summary>
+    internal sealed record Fenced(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <summary>The region has prepared to merge into another one. It serves no requests until that ends.</summary>
     internal sealed record MergePrepared(ulong Index, Region Region, MergeState Merge) : ApplyEffect(Index);

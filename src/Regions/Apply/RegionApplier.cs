@@ -161,11 +161,7 @@ internal sealed partial class RegionApplier(
         }
 
         if (command.GcSafePoint > Region.GcSafePoint)
-        {
-            Region = RegionState.WithSafePoint(Region, command.GcSafePoint);
-            batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
-            effects.Add(new ApplyEffect.Collected(index, Region));
-        }
+            NoteRemovedVersions(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
 
         var (bytes, deleted) = (0L, 0);
         var stored = new RangeSize();
@@ -198,6 +194,8 @@ internal sealed partial class RegionApplier(
                     _newLocks.MoveTo(batch, _lockFamily);
                     // An empty end key stands for the region's own end, which is the one that the epoch check above has confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
+                    if (request.DeleteRange.ErasedAt > Region.ErasedAt)
+                        NoteRemovedVersions(index, new Region(Region) { ErasedAt = request.DeleteRange.ErasedAt }, batch, effects);
                     if (request.DeleteRange.Cf == _lockFamily)
                         Locks?.DeleteRange(request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     break;
@@ -210,6 +208,13 @@ internal sealed partial class RegionApplier(
 
         Written = new WrittenTotals(
             Written.Bytes + bytes, Written.Rows + command.Requests.Count, Written.Stored + stored, Written.DeletedRows + deleted);
+    }
+
+    private void NoteRemovedVersions(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
+    {
+        Region = next;
+        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        effects.Add(new ApplyEffect.Collected(index, Region));
     }
 
     private void PutLock(ByteString key, ByteString value, IRegionBatch batch)
@@ -239,6 +244,9 @@ internal sealed partial class RegionApplier(
                 return;
             case AdminCmdType.PrepareFlashback or AdminCmdType.FinishFlashback when Region.Id != MetaRegion.Id:
                 ApplyFlashback(entry.Index, command, batch, effects);
+                return;
+            case AdminCmdType.FenceRegion when Region.Id != MetaRegion.Id:
+                ApplyFence(entry.Index, command, batch, effects);
                 return;
             case AdminCmdType.PrepareMerge when Region.Id != MetaRegion.Id:
                 PrepareMerge(entry.Index, command, batch, effects);
@@ -270,9 +278,36 @@ internal sealed partial class RegionApplier(
             return;
         }
 
+        if (ImportFence.CheckOpen(Region) is { } closed)
+        {
+            effects.Add(new ApplyEffect.Refused(index, closed));
+            return;
+        }
+
         Region = RegionState.WithFlashback(Region, command.AdminRequest.PrepareFlashback?.StartTs ?? 0);
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
         effects.Add(new ApplyEffect.FlashbackChanged(index, Region));
+    }
+
+    private void ApplyFence(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    {
+        var (next, refusal) = Merge is null && command.Header.RegionEpoch.Version == Region.RegionEpoch.Version
+            ? ImportFence.Apply(Region, command.AdminRequest.Fence)
+            : (Region, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]));
+        if (refusal is not null)
+            effects.Add(new ApplyEffect.Refused(index, refusal));
+        if (ReferenceEquals(next, Region))
+            return;
+        if (ImportFence.Discards(Region, command.AdminRequest.Fence))
+        {
+            _newLocks.MoveTo(batch, _lockFamily);
+            batch.DeleteData(Region);
+            Locks?.DeleteRange(Region.StartKey, Region.EndKey);
+        }
+
+        Region = next;
+        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        effects.Add(new ApplyEffect.Fenced(index, Region));
     }
 
     private void ApplySplit(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)

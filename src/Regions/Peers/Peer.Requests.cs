@@ -109,6 +109,8 @@ internal sealed partial class Peer
                 }
 
                 AddPending(write);
+                if (write.CommitTs != 0)
+                    Scheduler.NoteWriteRecords(write.Mutations);
                 if (!Scheduler.WaitsForLatch(write))
                     AddToBatch(write, write.Mutations, write.Bytes);
                 break;
@@ -140,6 +142,10 @@ internal sealed partial class Peer
                 break;
             case TransferLeaderRequest transfer:
                 TransferLeader(transfer);
+                break;
+            case FenceRequest fence:
+                var fencing = new AdminRequest { CmdType = AdminCmdType.FenceRegion, Fence = fence.Fence };
+                Propose([fence], new RaftCmdRequest { AdminRequest = fencing });
                 break;
             case HashRequest hash:
                 var command = new AdminRequest { CmdType = AdminCmdType.ComputeHash, ComputeHash = hash.Command };
@@ -192,7 +198,7 @@ internal sealed partial class Peer
     };
 
     /// <summary>Checks again what may have changed in the region while the request waited.</summary>
-    private Error? Recheck(RegionRequest request) => EpochMismatch(request) ?? request.CheckFlashback(Region);
+    private Error? Recheck(RegionRequest request) => EpochMismatch(request) ?? request.CheckOpen(Region);
 
     /// <summary>
     /// Checks the request's epoch. A command on keys needs the current range; a command that changes range or membership needs the

@@ -414,6 +414,10 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             case ApplyEffect.FlashbackChanged changed:
                 Region = changed.Region;
                 break;
+            case ApplyEffect.Fenced fenced:
+                Region = fenced.Region;
+                Out.ReportToPd |= IsLeader;
+                break;
             case ApplyEffect.LogCompacted compacted:
                 _compactedIndex = Math.Max(_compactedIndex, compacted.CompactIndex);
                 WantTruncation(compacted.CompactIndex, compacted.CompactTerm);

@@ -152,6 +152,9 @@ internal readonly record struct PeerReply(RegionRequest Request, Error? Error, o
             case ChangePeersRequest change:
                 change.Succeed((Region)Result!);
                 break;
+            case FenceRequest fence:
+                fence.Succeed();
+                break;
             case TransferLeaderRequest transfer:
                 transfer.Succeed();
                 break;

@@ -41,8 +41,20 @@ internal static class RequestReader
             return;
         }
 
+        // A follower's appliers may be ahead of its peer, and have written rows of an import that the peer doesn't know of yet. Reads at a
+        // timestamp don't see these rows.
+        if (task.Request is { Context.ReplicaRead: true, ReadTs: 0 or ulong.MaxValue }
+            && snapshot.ReadRegionState(task.Region.Id)?.Region is { IsImporting: true } stored
+            && task.Request.CheckOpen(stored) is { } closed)
+        {
+            task.Request.Fail(closed);
+            return;
+        }
+
         task.Request.Timeline?.Enter(RequestStage.Read);
         task.Request.Execute(snapshot, task.Region, clock);
+        if (task.Request.IsBackground)
+            return;
         if (task.Request.IsScan)
             task.Request.Load?.AddScanTime(clock.Now - began);
         if (task.Request.Sent is { Bytes: > 0 } sent)

@@ -44,6 +44,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         /// <summary>The term in which the keys were read.</summary>
         public ulong Term { get; set; }
 
+        /// <summary>The region's last import when the keys were read.</summary>
+        public ulong ImportId { get; set; }
+
         public LatchedStep.Write? Proposed { get; set; }
 
         /// <summary>Keys whose locks the step deletes.</summary>
@@ -95,7 +98,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     private void Read(LatchedRequest request)
     {
-        _latched[request].Term = region.Term;
+        var state = _latched[request];
+        state.Term = region.Term;
+        state.ImportId = region.Region.ImportId;
         region.Read(request);
     }
 
@@ -178,7 +183,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     private void ProposeStep(LatchedRequest request, LatchedState state, LatchedStep.Write write)
     {
-        if ((request.CheckKeys(region.Region) ?? request.CheckFlashback(region.Region)) is { } moved)
+        if ((request.CheckKeys(region.Region) ?? request.CheckOpen(region.Region) ?? CheckNoImportSince(state)) is { } moved)
         {
             EndStep(request, moved);
             return;
@@ -206,12 +211,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         state.Proposed = write;
         state.Unlocked = write.Unlocked;
         state.Replaced = _memoryLocks.ReplacedBy(write.Mutations, region.Term);
-        foreach (var mutation in write.Mutations)
-        {
-            if (mutation.Put is { } put && put.Cf == _writeFamily)
-                config.ProposedWrites.Add(put.Key.Span);
-        }
-
+        NoteWriteRecords(write.Mutations);
         PendingBytes += write.Bytes;
         region.Write(request, write);
         // The versions below the safe point may be gone before this peer hears that the entry is applied, so it holds for all reads from
@@ -219,6 +219,20 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         _safePoint.Raise(write.GcSafePoint);
         if (write.AsyncCommitTs != 0)
             _timestamps.Add(request, write.AsyncCommitTs);
+    }
+
+    /// <summary>Refuses a decision that is older than an import. The import may have deleted what was read, without the latches.</summary>
+    private Error? CheckNoImportSince(LatchedState state) =>
+        state.ImportId == region.Region.ImportId ? null : RegionErrors.StaleCommand("an import has changed the region meanwhile");
+
+    /// <summary>Makes the write records among mutations known to later checks for conflicts. Called before they are proposed.</summary>
+    public void NoteWriteRecords(IReadOnlyList<Request> mutations)
+    {
+        foreach (var mutation in mutations)
+        {
+            if (mutation.Put is { } put && put.Cf == _writeFamily)
+                config.ProposedWrites.Add(put.Key.Span);
+        }
     }
 
     /// <returns>False if the step has to be proposed.</returns>

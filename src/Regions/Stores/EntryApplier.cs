@@ -166,9 +166,13 @@ internal sealed class EntryApplier<TPeer>(
             return null;
         if (region.Applier.Locks is not { HasForeignRows: false } locks)
             return null;
-        // A flashback commits without locks.
-        var oldest =
-            region.Applier.Region is { IsInFlashback: true, FlashbackStartTs: var start } ? Math.Min(locks.Oldest, start) : locks.Oldest;
+        // Flashbacks and imports commit without locks.
+        var oldest = region.Applier.Region switch
+        {
+            { IsInFlashback: true, FlashbackStartTs: var start } => Math.Min(locks.Oldest, start),
+            { IsImporting: true, ImportId: var start } => Math.Min(locks.Oldest, start),
+            _ => locks.Oldest,
+        };
         return new ReadState { AppliedIndex = region.Applier.AppliedIndex, SafeTs = Math.Min(bound, oldest - 1) };
     }
 

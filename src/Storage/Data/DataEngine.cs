@@ -68,6 +68,7 @@ public sealed partial class DataEngine : IDataEngine
         Files = new EngineFiles(_db, _gate, path, [.. families.Select(Handle)]);
         Counters = new EngineCounters(_db, _gate, databaseOptions, [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]);
         Space = new DataSpace(this, expiry);
+        Pins = new PinnedSnapshots(this, options.Time);
     }
 
     public EngineFiles Files { get; }
@@ -75,6 +76,8 @@ public sealed partial class DataEngine : IDataEngine
     public EngineCounters Counters { get; }
 
     public DataSpace Space { get; }
+
+    public PinnedSnapshots Pins { get; }
 
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close and reopen its
@@ -241,6 +244,7 @@ public sealed partial class DataEngine : IDataEngine
 
     internal void Close(TimeSpan timeout)
     {
+        Pins.Dispose();
         if (!_gate.Close(timeout))
             return;
         _isClosed = true;

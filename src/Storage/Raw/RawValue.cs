@@ -49,6 +49,10 @@ public readonly ref struct RawValue
     public static ulong ExpiryAfter(ulong ttlSeconds, long unixMilliseconds) =>
         ttlSeconds == 0 ? 0 : InMilliseconds | ((ulong)unixMilliseconds + (ttlSeconds * 1000));
 
+    /// <summary>Returns the expiry to store for a value that lives until a time.</summary>
+    /// <param name="livesUntil">Milliseconds since 1970 UTC; 0 if the value never expires.</param>
+    public static ulong ExpiryAt(long livesUntil) => livesUntil == 0 ? 0 : InMilliseconds | (ulong)livesUntil;
+
     public bool IsExpiredAt(long unixMilliseconds) => LivesUntil < unixMilliseconds;
 
     /// <summary>

@@ -47,7 +47,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         _decision = _command.Decide(reader, region);
     }
 
-    public override Error? CheckFlashback(Region region) => (message, _command) switch
+    public override Error? CheckOpen(Region region) => ImportFence.CheckOpen(region) ?? (message, _command) switch
     {
         // A new flashback may replace one that was abandoned.
         (PrepareFlashbackToVersionRequest, PrepareFlashback) => null,
@@ -55,7 +55,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         // The flashback may have finished already, and its client repeats the request.
         (FlashbackToVersionRequest m, Flashback { IsFirst: true }) when m.StartTs == region.FlashbackStartTs => null,
         (FlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
-        _ => base.CheckFlashback(region),
+        _ => base.CheckOpen(region),
     };
 
     private static Error? CheckFlashback(Region region, ulong startTs) =>

@@ -109,7 +109,7 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
 
     public int Steps { get; private set; }
 
-    public override Error? CheckFlashback(Region region) => null;
+    public override Error? CheckOpen(Region region) => null;
 
     public override void Decide(MemoryStore store, Region region) =>
         (_isSet, Steps) = ((region.IsInFlashback ? region.FlashbackStartTs : 0) == startTs, Steps + 1);

@@ -1,0 +1,98 @@
+using System.Buffers;
+
+namespace TiKvActors.Protocol.Rows;
+
+/// <summary>
+/// A row in the form in which backups store it, and in which it travels between stores and clients. Rows follow each other without a gap.
+/// <code>
+/// length of key (varint)   length of value (varint)   expiry (varint)   key   value
+/// </code>
+/// </summary>
+public readonly ref struct PackedRow
+{
+    private const int MaxHeaderBytes = 5 + 5 + 9;
+
+    /// <summary>Reads the first row.</summary>
+    /// <exception cref="InvalidDataException">The bytes don't begin with a whole row.</exception>
+    public PackedRow(ReadOnlySpan<byte> rows)
+    {
+        var at = 0;
+        var (keyBytes, valueBytes) = (ReadVarint(rows, ref at), ReadVarint(rows, ref at));
+        LivesUntil = ReadVarint(rows, ref at);
+        if (keyBytes > rows.Length - at || valueBytes > rows.Length - at - keyBytes)
+            throw new InvalidDataException("a packed row is cut short");
+        Key = rows.Slice(at, (int)keyBytes);
+        Value = rows.Slice(at + Key.Length, (int)valueBytes);
+        Bytes = rows[..(at + Key.Length + Value.Length)];
+    }
+
+    /// <summary>The key, without the prefix of its keyspace.</summary>
+    public ReadOnlySpan<byte> Key { get; }
+
+    public ReadOnlySpan<byte> Value { get; }
+
+    /// <summary>The last millisecond of the row's life, since 1970 UTC; 0 if it never expires.</summary>
+    public long LivesUntil { get; }
+
+    /// <summary>The whole row.</summary>
+    public ReadOnlySpan<byte> Bytes { get; }
+
+    public bool IsAliveAt(long unixMilliseconds) => LivesUntil == 0 || LivesUntil >= unixMilliseconds;
+
+    /// <summary>Enumerates rows. A step throws an <see cref="InvalidDataException"/> if its row is malformed.</summary>
+    public static Enumerator All(ReadOnlySpan<byte> rows) => new(rows);
+
+    /// <summary>Appends a row, and returns it.</summary>
+    public static PackedRow Write(ArrayBufferWriter<byte> rows, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long livesUntil)
+    {
+        var row = rows.GetSpan(MaxHeaderBytes + key.Length + value.Length);
+        var at = 0;
+        WriteVarint(row, ref at, key.Length);
+        WriteVarint(row, ref at, value.Length);
+        WriteVarint(row, ref at, livesUntil);
+        key.CopyTo(row[at..]);
+        value.CopyTo(row[(at + key.Length)..]);
+        rows.Advance(at + key.Length + value.Length);
+        return new PackedRow(row);
+    }
+
+    private static long ReadVarint(ReadOnlySpan<byte> bytes, ref int at)
+    {
+        var number = 0L;
+        for (var shift = 0; shift < 63 && at < bytes.Length; shift += 7)
+        {
+            var next = bytes[at++];
+            number |= (long)(next & 0x7F) << shift;
+            if (next < 0x80)
+                return number;
+        }
+
+        throw new InvalidDataException("a packed row has a malformed header");
+    }
+
+    private static void WriteVarint(Span<byte> bytes, ref int at, long number)
+    {
+        for (; number >= 0x80; number >>= 7)
+            bytes[at++] = (byte)(number | 0x80);
+        bytes[at++] = (byte)number;
+    }
+
+    /// <summary>The result of <see cref="All"/>.</summary>
+    public ref struct Enumerator(ReadOnlySpan<byte> rows)
+    {
+        private ReadOnlySpan<byte> _rest = rows;
+
+        public PackedRow Current { get; private set; }
+
+        public readonly Enumerator GetEnumerator() => this;
+
+        public bool MoveNext()
+        {
+            if (_rest.IsEmpty)
+                return false;
+            Current = new PackedRow(_rest);
+            _rest = _rest[Current.Bytes.Length..];
+            return true;
+        }
+    }
+}
