@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Backups;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Keyspaces;
@@ -41,6 +42,9 @@ internal sealed class PdState
         Bootstrap,
     }
 
+    /// <summary>How far ahead of the clock timestamps may be raised. A raise cannot be undone.</summary>
+    private const int MaxRaiseDays = 365;
+
     private readonly Dictionary<Type, Func<object, TimeSpan, long, PdDecision>> _handlers = [];
     private readonly PdConfig _config;
     private readonly ClusterInfo _cluster;
@@ -53,6 +57,7 @@ internal sealed class PdState
     private readonly PlacementRules _placement = new();
     private readonly OperatorTable _operators = new();
     private readonly ReplicaHealth _health = new();
+    private readonly ImportTable _imports = new();
     private readonly SchedulerTable _schedulers;
     private readonly ReplicaCount _replicas;
     private readonly RuntimeSettings _settings;
@@ -172,6 +177,11 @@ internal sealed class PdState
         On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
         On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
 
+        On<BeginImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Begin);
+        On<AdvanceImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Advance);
+        On<EndImportRequest, ImportResponse>(Needs.Bootstrap, _imports.End);
+        On<ListImportsRequest, ListImportsResponse>(Needs.Bootstrap, _imports.List);
+
         _reset = new StateReset(_cluster, _incarnations, _ids, _stores, _replicas);
 
         // Not persisted: regions repeat their lock waits every second.
@@ -290,6 +300,28 @@ internal sealed class PdState
         return error is null ? null : new TsoResponse { Header = error };
     }
 
+    /// <param name="clock">The machine's clock in milliseconds since 1970 UTC. Earlier raises don't move it, so they cannot add up.</param>
+    /// <returns>The header of the refusal; null if the request is valid.</returns>
+    public ResponseHeader? CheckRaise(RaiseTimestampsRequest request, long clock)
+    {
+        if (CheckHeader(request.Header, Needs.ClusterId) is { } error)
+            return error;
+        var target = (long)(request.Timestamp >> TimestampLayout.LogicalBits);
+        var days = (target - clock) / TimeSpan.MillisecondsPerDay;
+        return days <= MaxRaiseDays || target < _incarnations.TimestampWindowEnd ? null : _cluster.ErrorHeader(
+            ErrorType.InvalidValue,
+            $"timestamp {request.Timestamp} is {days} days ahead of the clock of PD's node, and the limit is {MaxRaiseDays}: "
+                + "check that clock, and that of the cluster which issued the timestamp");
+    }
+
+    /// <summary>Returns messages that tell the stores PD's time before they ask for it again.</summary>
+    public IReadOnlyList<StoreCall> AnnounceTime(TimeSpan now, long wall)
+    {
+        var request = new GetGCStateRequest { Header = new RequestHeader { ClusterId = ClusterId }, ExcludeGcBarriers = true };
+        var answer = _handlers[typeof(GetGCStateRequest)](request, now, wall).Answer;
+        return [.. _stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCall(s.Address, answer))];
+    }
+
     /// <summary>Returns an error after which clients retry.</summary>
     public TsoResponse NoTimestamp(string why) => new() { Header = _cluster.ErrorHeader(ErrorType.NotBootstrapped, why) };
 
@@ -403,6 +435,9 @@ internal sealed class PdState
             case PlacementRuleChanged changed:
                 _placement.Apply(changed);
                 break;
+            case ImportChanged changed:
+                _imports.Apply(changed);
+                break;
             default:
                 throw new InvalidOperationException(
                     $"unknown placement event {@event.GetType().Name}: was the journal written by a newer version?");
@@ -438,6 +473,7 @@ internal sealed class PdState
         Schedulers = { _schedulers.Changes },
         PlacementRules = { _placement.All },
         Verdicts = { _health.Findings },
+        Imports = { _imports.All },
     };
 
     public void Restore(PlacementSnapshot snapshot)
@@ -463,6 +499,8 @@ internal sealed class PdState
             _placement.Apply(new PlacementRuleChanged { Rule = rule });
         foreach (var verdict in snapshot.Verdicts)
             _health.Apply(verdict);
+        foreach (var import in snapshot.Imports)
+            _imports.Apply(new ImportChanged { Id = import.Id, Import = import });
         _settings.Refresh();
         _patrol.Restart();
     }

@@ -107,3 +107,19 @@ public sealed partial class ListPlacementRulesResponse : IPdResponse;
 public sealed partial class ChangePlacementRuleRequest : IPdRequest;
 
 public sealed partial class ChangePlacementRuleResponse : IPdResponse;
+
+public sealed partial class BeginImportRequest : IPdRequest;
+
+public sealed partial class ImportResponse : IPdResponse;
+
+public sealed partial class AdvanceImportRequest : IPdRequest;
+
+public sealed partial class EndImportRequest : IPdRequest;
+
+public sealed partial class ListImportsRequest : IPdRequest;
+
+public sealed partial class ListImportsResponse : IPdResponse;
+
+public sealed partial class RaiseTimestampsRequest : IPdRequest;
+
+public sealed partial class RaiseTimestampsResponse : IPdResponse;

@@ -45,12 +45,15 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>A caller that waits for timestamps.</summary>
-    /// <param name="WantsMinimum">Whether the caller sent a <see cref="GetMinTSRequest"/>.</param>
-    private readonly record struct TimestampCaller(IActorRef Ref, bool WantsMinimum)
+    /// <param name="Request">The caller's request, which decides the type of the response.</param>
+    private readonly record struct TimestampCaller(IActorRef Ref, IPdRequest Request)
     {
-        public void Tell(TsoResponse answer) => Ref.Tell(WantsMinimum
-            ? new GetMinTSResponse { Header = answer.Header, Timestamp = answer.Timestamp }
-            : answer);
+        public void Tell(TsoResponse answer) => Ref.Tell(Request switch
+        {
+            GetMinTSRequest => new GetMinTSResponse { Header = answer.Header, Timestamp = answer.Timestamp },
+            RaiseTimestampsRequest => new RaiseTimestampsResponse { Header = answer.Header },
+            _ => answer,
+        });
     }
 
     private sealed class ReleaseTimedOut
@@ -230,10 +233,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case ClusterRecorded:
                 break;
             case TsoRequest request:
-                TakeTimestamps(request, new TimestampCaller(Sender, WantsMinimum: false));
+                TakeTimestamps(request, new TimestampCaller(Sender, request));
                 break;
             case GetMinTSRequest request:
-                TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, WantsMinimum: true));
+                TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, request));
+                break;
+            case RaiseTimestampsRequest request:
+                RaiseTimestamps(request);
                 break;
             case StoreStatistics answer:
                 _state.StoreAnswered(answer.StoreId, $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}", _clock.Now);
@@ -281,12 +287,17 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             if (decision.Events.Count > 0)
                 _state.ApplyPendingHeartbeats();
             sender.Tell(decision.Answer);
-            foreach (var call in decision.Calls)
-                Context.ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName)).Tell(call.Message, Self);
+            CallStores(decision.Calls);
             PushOperatorSteps();
             if (decision.Events.OfType<StoreTableChanged>().Any())
                 Warn();
         });
+    }
+
+    private void CallStores(IReadOnlyList<StoreCall> calls)
+    {
+        foreach (var call in calls)
+            Context.ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName)).Tell(call.Message, Self);
     }
 
     /// <param name="then">Called once the events are durable and applied. Other commands wait until then.</param>
@@ -414,6 +425,23 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
         _state.NoteTimestamps(request, Time);
         IssueTimestamps();
+    }
+
+    /// <summary>
+    /// Answers once a higher timestamp was issued. By then its window is durable, and no earlier incarnation issues timestamps any more.
+    /// </summary>
+    private void RaiseTimestamps(RaiseTimestampsRequest request)
+    {
+        if (_state.CheckRaise(request, _clock.UnixMilliseconds) is { } refusal)
+        {
+            Sender.Tell(new RaiseTimestampsResponse { Header = refusal });
+            return;
+        }
+
+        _timestamps.SkipPast((long)request.Timestamp);
+        // Stores refuse timestamps that are far ahead of the time that they know.
+        CallStores(_state.AnnounceTime(_clock.Now, Time));
+        TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, request));
     }
 
     // Read the clock again for every step: the process may have been suspended in between.

@@ -75,6 +75,21 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ChangePlacementRuleResponse> ChangePlacementRule(ChangePlacementRuleRequest request, ServerCallContext context) =>
         actors.AskPdAsync<ChangePlacementRuleResponse>(request, context);
 
+    public override Task<ImportResponse> BeginImport(BeginImportRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ImportResponse>(request, context);
+
+    public override Task<ImportResponse> AdvanceImport(AdvanceImportRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ImportResponse>(request, context);
+
+    public override Task<ImportResponse> EndImport(EndImportRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ImportResponse>(request, context);
+
+    public override Task<ListImportsResponse> ListImports(ListImportsRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ListImportsResponse>(request, context);
+
+    public override Task<RaiseTimestampsResponse> RaiseTimestamps(RaiseTimestampsRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<RaiseTimestampsResponse>(request, context);
+
     public override Task<StoreStatistics> GetStoreStatistics(StoreStatisticsRequest request, ServerCallContext context) =>
         AskStoreAsync<StoreStatistics>(request.StoreId, "store", request, context);
 

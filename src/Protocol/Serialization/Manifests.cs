@@ -214,6 +214,14 @@ public static class Manifests
         ("pLPr", ListPlacementRulesResponse.Descriptor),
         ("pCP", ChangePlacementRuleRequest.Descriptor),
         ("pCPr", ChangePlacementRuleResponse.Descriptor),
+        ("pMB", BeginImportRequest.Descriptor),
+        ("pMBr", ImportResponse.Descriptor),
+        ("pMA", AdvanceImportRequest.Descriptor),
+        ("pME", EndImportRequest.Descriptor),
+        ("pML", ListImportsRequest.Descriptor),
+        ("pMLr", ListImportsResponse.Descriptor),
+        ("pRT", RaiseTimestampsRequest.Descriptor),
+        ("pRTr", RaiseTimestampsResponse.Descriptor),
 
         ("sRB", StoreRaftBatch.Descriptor),
         ("sSC", SnapshotChunkRequest.Descriptor),
@@ -299,6 +307,7 @@ public static class Manifests
         ("dSD", SchedulerChanged.Descriptor),
         ("dVC", VerdictChanged.Descriptor),
         ("dPR", PlacementRuleChanged.Descriptor),
+        ("dIM", ImportChanged.Descriptor),
     ];
 
     private static readonly FrozenDictionary<Type, string> ByType = All.ToFrozenDictionary(row => row.Message.ClrType, row => row.Manifest);

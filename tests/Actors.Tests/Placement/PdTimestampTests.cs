@@ -155,6 +155,26 @@ public sealed class PdTimestampTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Raise_of_the_timestamps_survives_a_crash_of_PD_and_moves_its_time()
+    {
+        var pd = _nodes[0].StartPd();
+        var header = new RequestHeader { ClusterId = await pd.ClusterIdAsync() };
+        var time = DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds();
+        var raise = new RaiseTimestampsRequest { Header = header, Timestamp = (ulong)TimestampLayout.Compose(time, 5) };
+        Assert.Null((await pd.AskPdAsync<RaiseTimestampsResponse>(raise)).Header.Error);
+        var ended = pd.WatchAsync();
+        pd.Tell(PoisonPill.Instance);
+        Assert.True(await ended);
+
+        pd = _nodes[1].StartPd();
+        Assert.True((ulong)await pd.TimestampAsync(header.ClusterId) > raise.Timestamp);
+        for (var store = 1ul; store <= 3; store++)
+            await pd.RegisterAsync(header.ClusterId, store);
+        var state = await pd.AskPdAsync<GetGCStateResponse>(new GetGCStateRequest { Header = header });
+        Assert.InRange((long)state.NowMillis, time - 10_000, time + 600_000);
+    }
+
+    [Fact]
     public async Task Request_with_an_invalid_count_or_for_another_cluster_is_refused()
     {
         var pd = _nodes[0].StartPd();

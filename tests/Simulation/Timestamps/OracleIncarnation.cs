@@ -79,6 +79,14 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
         request.Arrived(cluster.HighestDelivered);
         Handle(() =>
         {
+            if (request.RaiseTo != 0)
+            {
+                // PD refuses requests until its start is durable.
+                if (!Serves)
+                    return;
+                _oracle.SkipPast(request.RaiseTo);
+            }
+
             if (!_oracle.TryEnqueue(request, request.Count))
                 _world.Coverage.Count("a request was refused");
         });

@@ -8,6 +8,9 @@ internal sealed class TimestampRequest(uint count, Action<long> answered)
 {
     public uint Count => count;
 
+    /// <summary>The timestamp above which PD has to raise all timestamps; 0 for an ordinary request.</summary>
+    public long RaiseTo { get; init; }
+
     /// <summary>The highest timestamp of any answer that was delivered before this request arrived.</summary>
     public long Floor { get; private set; }
 
@@ -23,6 +26,9 @@ internal sealed class TimestampCluster
     private int _incarnations;
     private long _lastIssued;
     private long _requestsIssued;
+
+    /// <summary>The most that a raise was ahead of the true time, in milliseconds.</summary>
+    private long _highestRaise;
 
     public TimestampCluster(World world)
     {
@@ -83,6 +89,15 @@ internal sealed class TimestampCluster
         Newest.Recover();
     }
 
+    /// <summary>Asks an incarnation to raise the timestamps to some milliseconds after the true time.</summary>
+    public void Raise(OracleIncarnation incarnation, long ahead)
+    {
+        _highestRaise = Math.Max(_highestRaise, ahead);
+        var target = TimestampLayout.Compose(OracleNode.Epoch + (long)World.Now.TotalMilliseconds + ahead, World.Random.Next(100));
+        var probe = target > _lastIssued ? "timestamps were raised" : "a raise found the timestamps ahead";
+        incarnation.Receive(new TimestampRequest(1, _ => World.Coverage.Count(probe)) { RaiseTo = target });
+    }
+
     public void Issued(OracleIncarnation by, TimestampOracle<TimestampRequest>.Answer answer)
     {
         var first = answer.Last - answer.Count + 1;
@@ -103,7 +118,8 @@ internal sealed class TimestampCluster
         _requestsIssued++;
         // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected, because timestamps
         // never go back.
-        var clocks = OracleNode.Epoch + (long)(World.Now * Nodes.Max(n => n.Rate)).TotalMilliseconds + Nodes.Max(n => n.HighestError);
+        var clocks = OracleNode.Epoch + (long)(World.Now * Nodes.Max(n => n.Rate)).TotalMilliseconds
+            + Math.Max(_highestRaise, Nodes.Max(n => n.HighestError));
         var limit = clocks + (long)Config.Window.TotalMilliseconds + (_incarnations * TimestampOracle<TimestampRequest>.Reserve)
             + _requestsIssued;
         World.Check(
@@ -114,7 +130,7 @@ internal sealed class TimestampCluster
 
     public void Deliver(TimestampOracle<TimestampRequest>.Answer answer) => World.After(Delay(), () =>
     {
-        HighestDelivered = Math.Max(HighestDelivered, answer.Last);
+        HighestDelivered = Math.Max(HighestDelivered, Math.Max(answer.Last, answer.Caller.RaiseTo));
         answer.Caller.Answered(answer.Last);
     });
 

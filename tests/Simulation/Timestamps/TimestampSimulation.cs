@@ -14,6 +14,7 @@ internal sealed class TimestampSimulation
 
     public static readonly IReadOnlyList<string> Probes =
     [
+        "a raise found the timestamps ahead",
         "a release was ignored",
         "a request was refused",
         "a write was attempted twice",
@@ -34,6 +35,7 @@ internal sealed class TimestampSimulation
         "fault: release",
         "issued while the clock was far behind",
         "the counter of a millisecond was used up",
+        "timestamps were raised",
     ];
 
     private const int Clients = 5;
@@ -59,7 +61,7 @@ internal sealed class TimestampSimulation
         _faults =
         [
             (2, Move), (2, MoveBesidePaused), (2, Crash), (2, Release), (2, Pause), (2, Partition), (2, AttackLease), (1, JumpClock),
-            (1, SlowJournal), (1, LossyJournal),
+            (1, SlowJournal), (1, LossyJournal), (1, Raise),
         ];
     }
 
@@ -245,6 +247,12 @@ internal sealed class TimestampSimulation
     {
         _world.Coverage.Count("fault: clock jumps");
         AnyNode().WallError = _world.Pick([0, 0, Hour, -Hour, _world.Random.Next(-5_000, 5_000)]);
+    }
+
+    private void Raise()
+    {
+        if (_cluster.Living.ToList() is { Count: > 0 } living)
+            _cluster.Raise(_world.Pick(living), _world.Pick([-Hour, 48 * Hour, _world.Random.Next(10_000)]));
     }
 
     private void SlowJournal()

@@ -1,0 +1,141 @@
+using TiKvActors.Placement.Requests;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.Backups;
+
+/// <summary>
+/// The restores and bulk loads that have begun and not ended. An import's record decides whether its rows become visible: it is either
+/// committed or aborted, never both. Records are replaced, not changed, so responses may share them.
+/// </summary>
+internal sealed class ImportTable
+{
+    /// <summary>The maximum size of all records together. They have to fit into one response.</summary>
+    private const int MaxBytes = 1 << 20;
+
+    private readonly SortedDictionary<ulong, Import> _imports = [];
+
+    /// <summary>The imports, ascending by id.</summary>
+    public IReadOnlyCollection<Import> All => _imports.Values;
+
+    public void List(ListImportsRequest request, PdCall<ListImportsResponse> call)
+    {
+        call.Response.Imports.AddRange(All);
+        call.Response.NowMillis = call.Wall;
+    }
+
+    public void Begin(BeginImportRequest request, PdCall<ImportResponse> call)
+    {
+        var import = request.Import;
+        if (WhyInvalid(import) is { } why)
+        {
+            call.Fail(ErrorType.InvalidValue, why);
+        }
+        else if (_imports.TryGetValue(import.Id, out var existing))
+        {
+            if (existing.Source == import.Source && existing.Ranges.Equals(import.Ranges))
+                call.Response.Import = existing;
+            else
+                call.Fail(ErrorType.DuplicatedEntry, $"import {import.Id} exists already, with other rows or ranges");
+        }
+        else if (import.CalculateSize() + All.Sum(i => i.CalculateSize()) > MaxBytes)
+        {
+            call.Fail(ErrorType.InvalidValue, "the unfinished imports would have too many ranges: import fewer at a time");
+        }
+        else if (All.FirstOrDefault(i => Overlap(i, import)) is { } other)
+        {
+            call.Fail(ErrorType.DuplicatedEntry, $"the keys overlap those of import {other.Id} ({other.Description}), which has not ended");
+        }
+        else
+        {
+            var begun = import.Clone();
+            (begun.State, begun.CommitTs, begun.DonePieces, begun.DoneBytes) = (ImportState.Closing, 0, 0, 0);
+            Record(begun, call);
+        }
+    }
+
+    public void Advance(AdvanceImportRequest request, PdCall<ImportResponse> call)
+    {
+        if (!Enum.IsDefined(request.State))
+        {
+            call.Fail(ErrorType.InvalidValue, $"{(int)request.State} is not a state of an import");
+            return;
+        }
+
+        if (!_imports.TryGetValue(request.Id, out var import))
+            return;
+        call.Response.Import = import;
+        var changed = import.Clone();
+        changed.State = request.State;
+        switch (import.State, request.State)
+        {
+            case (ImportState.Closing, ImportState.Writing) when request.CommitTs == 0 && HasTransactionalKeys(import):
+                call.Fail(ErrorType.InvalidValue, "an import of transactional keys needs a commit timestamp");
+                return;
+            case (ImportState.Closing, ImportState.Writing):
+                changed.CommitTs = request.CommitTs;
+                break;
+            case (ImportState.Writing, ImportState.Writing or ImportState.Committed):
+                changed.DonePieces = Math.Max(import.DonePieces, request.DonePieces);
+                changed.DoneBytes = Math.Max(import.DoneBytes, request.DoneBytes);
+                break;
+            case (ImportState.Closing or ImportState.Writing, ImportState.Aborted):
+                break;
+            default:
+                return;
+        }
+
+        if (!changed.Equals(import))
+            Record(changed, call);
+    }
+
+    public void End(EndImportRequest request, PdCall<ImportResponse> call)
+    {
+        if (!_imports.TryGetValue(request.Id, out var import))
+            return;
+        if (IsDecided(import))
+        {
+            call.Events.Add(new ImportChanged { Id = import.Id });
+            return;
+        }
+
+        call.Response.Import = import;
+        call.Fail(ErrorType.InvalidValue, $"import {import.Id} cannot end before it is committed or aborted");
+    }
+
+    public void Apply(ImportChanged changed)
+    {
+        if (changed.Import is { } import)
+            _imports[changed.Id] = import;
+        else
+            _imports.Remove(changed.Id);
+    }
+
+    private static void Record(Import import, PdCall<ImportResponse> call)
+    {
+        import.ChangedAt = call.Wall;
+        call.Response.Import = import;
+        call.Events.Add(new ImportChanged { Id = import.Id, Import = import });
+    }
+
+    private static bool IsDecided(Import import) => import.State is ImportState.Committed or ImportState.Aborted;
+
+    private static bool HasTransactionalKeys(Import import) => import.Ranges.Any(r => r.Kind == KeyKind.Transactional);
+
+    private static bool Overlap(Import left, Import right) =>
+        left.Ranges.Any(l => right.Ranges.Any(r => l.Kind == r.Kind && KeyRanges.Overlaps(l.StartKey, l.EndKey, r.StartKey, r.EndKey)));
+
+    private static string? WhyInvalid(Import? import)
+    {
+        if (import is not { Id: not 0 })
+            return "an import needs an id";
+        if (import.Ranges.Count == 0)
+            return "an import needs a range";
+        if (import.Ranges.Any(r => r.Kind is not (KeyKind.Raw or KeyKind.Transactional)))
+            return "each range of an import must be raw or transactional";
+        return import.Ranges.Any(r => !r.EndKey.IsEmpty && KeyRanges.Compare(r.StartKey, r.EndKey) >= 0)
+            ? "each range of an import must end after its start"
+            : null;
+    }
+}
