@@ -29,7 +29,6 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     /// </summary>
     public const string TelemetryName = "TiKvActors.Client";
 
-    private readonly TxnCluster _transactions;
     private readonly Lock _lock = new();
     private Task? _closed;
 
@@ -52,8 +51,8 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
     {
         Cluster = new ClusterConnection(options.Copy(), startTransport);
-        _transactions = new TxnCluster(Cluster);
-        (Raw, Transactions) = (new RawClient(Cluster), new TransactionClient(_transactions));
+        TxnCluster = new TxnCluster(Cluster);
+        (Raw, Transactions) = (new RawClient(Cluster), new TransactionClient(TxnCluster));
     }
 
     /// <inheritdoc/>
@@ -63,6 +62,8 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     public ITransactionClient Transactions { get; }
 
     internal ClusterConnection Cluster { get; }
+
+    internal TxnCluster TxnCluster { get; }
 
     /// <summary>Creates a client and connects it at once, for programs that have nothing to do without the cluster.</summary>
     /// <inheritdoc cref="TikvClient(string, TikvClientOptions)" path="/param"/>
@@ -105,7 +106,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     private async Task CloseAsync()
     {
-        await _transactions.CloseAsync().ConfigureAwait(false);
+        await TxnCluster.CloseAsync().ConfigureAwait(false);
         await Cluster.DisposeAsync().ConfigureAwait(false);
     }
 }

@@ -308,31 +308,6 @@ public class CommandLineTests(SharedPlayground cluster)
     }
 
     [Fact]
-    public async Task Import_splits_and_scatters_regions_once_and_only_warns_of_a_failure()
-    {
-        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
-        Assert.Equal("splitting off and scattering 2 regions ahead of the import\n", await SplitAsync("ahead:1", "ahead:2"));
-        foreach (var key in new[] { "ahead:1", "ahead:2" })
-        {
-            var region = (await tikv.Admin.GetRegionOfKeyAsync(Encoding.UTF8.GetBytes(key)))!;
-            Assert.Equal(key, Encoding.UTF8.GetString(region.StartKey));
-            Assert.Contains(
-                await tikv.Admin.ListOperatorsAsync(region.Region.Id, withEnded: true), o => o.Reason == "regions are scattered");
-        }
-
-        Assert.Equal("", await SplitAsync("ahead:1", "ahead:2"));
-        Assert.StartsWith("warning: could not split the regions, importing anyway: ", await SplitAsync(new string('k', 20_000)));
-
-        async Task<string> SplitAsync(params string[] keys)
-        {
-            var messages = new StringWriter();
-            await new ImportSplitter(tikv.Admin, new Output(TextWriter.Null, messages, json: false), TimeSpan.FromSeconds(60))
-                .RunAsync([.. keys.Select(Encoding.UTF8.GetBytes)], CancellationToken.None);
-            return messages.ToString();
-        }
-    }
-
-    [Fact]
     public async Task Files_can_be_hexadecimal()
     {
         using var directory = new TemporaryDirectory();

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Tests;
 public class DependencyTests
 {
     // Applications use these namespaces, so a folder below may use the public types in them.
-    private static readonly string[] _publicNamespaces = ["TiKvActors.Client", "TiKvActors.Hosting"];
+    private static readonly string[] _publicNamespaces = ["TiKvActors.Client", "TiKvActors.Hosting", "TiKvActors.Backup"];
 
     public static TheoryData<string> Projects => [.. Directory.GetFiles(AppContext.BaseDirectory, "TiKvActors.*.dll")
         .Select(f => Path.GetFileNameWithoutExtension(f)).Append("tkv")];
@@ -34,6 +34,10 @@ public class DependencyTests
         "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "Hyperion")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf")]
+    [InlineData(
+        "TiKvActors.Backup",
+        "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "AWSSDK.Core",
+        "AWSSDK.S3", "ZstdSharp")]
     [InlineData(
         "TiKvActors.Grpc",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "TiKvActors.Monitoring",

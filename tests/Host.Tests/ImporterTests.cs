@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Host.Transfer;
@@ -113,46 +112,6 @@ public class ImporterTests
         Assert.Equal(line.Ttl, TransferLine.Parse(text, hex).Ttl);
         Assert.Equal(text, (line with { Ttl = TimeSpan.FromSeconds(89.1) }).Format(hex));
     }
-
-    [Theory]
-    [InlineData(1, false)]
-    [InlineData(7_919, false)]
-    [InlineData(1, true)]
-    public void Split_keys_divide_a_sorted_or_unsorted_file_into_halves_of_a_region(int step, bool hex)
-    {
-        // 10,000 pairs of 100 bytes fill five regions of 200,000 bytes.
-        var file = FileOf(Enumerable.Range(0, 10_000).Select(i => Line(i * step % 10_000, hex)));
-        int[] bounds =
-            [0, .. SplitKeys.Choose(file, hex, regionSize: 200_000).Select(key => int.Parse(key, CultureInfo.InvariantCulture)), 10_000];
-        Assert.Equal(11, bounds.Length);
-        Assert.All(bounds.Zip(bounds.Skip(1), (start, end) => end - start), keys => Assert.InRange(keys, 600, 1_400));
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void Data_that_fits_into_one_region_has_no_split_keys(bool hex) =>
-        Assert.Empty(SplitKeys.Choose(FileOf(Enumerable.Range(0, 1_900).Select(i => Line(i, hex))), hex, regionSize: 200_000));
-
-    [Fact]
-    public void Repeated_key_is_a_split_key_only_once() => Assert.Equal(
-        ["00001"],
-        SplitKeys.Choose(FileOf(Enumerable.Range(0, 10_000).Select(i => Line(i / 5_000))), hex: false, regionSize: 200_000)
-            .Select(Encoding.UTF8.GetString));
-
-    [Fact]
-    public void Invalid_lines_yield_no_split_keys()
-    {
-        Assert.Empty(
-            SplitKeys.Choose(FileOf(Enumerable.Range(0, 1_000).Select(i => $"no tab in line {i}")), hex: false, regionSize: 1_000));
-        Assert.Empty(SplitKeys.Choose(
-            FileOf(Enumerable.Range(0, 9).Select(i => $"{i}{new string('k', 20_000)}\tv")), hex: false, regionSize: 50_000));
-    }
-
-    private static string Line(int number, bool hex = false) =>
-        new TransferLine(Encoding.UTF8.GetBytes($"{number:D5}"), Encoding.UTF8.GetBytes(new string('v', 95))).Format(hex);
-
-    private static MemoryStream FileOf(IEnumerable<string> lines) => new(Encoding.UTF8.GetBytes(string.Join('\n', lines)));
 
     private async Task PutAsync(IReadOnlyList<TransferLine> lines, CancellationToken cancellation)
     {

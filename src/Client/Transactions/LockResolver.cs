@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
@@ -102,12 +103,20 @@ internal sealed class LockResolver
     private sealed class Requests(TxnCluster cluster, Call call) : ILockRequests
     {
         public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build) where T : class, IRegionResponse =>
-            cluster.Router.SendAsync<T>(call.ForAuxiliaryRequests(), key, build);
+            cluster.Router.SendAsync<T>(call.ForAuxiliaryRequests(), key, () => InModeOf(key, build()));
 
         public Task SendAllAsync(
             IEnumerable<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build, Action<IRegionResponse, int>? take) =>
-            cluster.SendAllAsync(call.ForAuxiliaryRequests(), ShareItem.Of(keys), build, take);
+            cluster.SendAllAsync(call.ForAuxiliaryRequests(), ShareItem.Of(keys), some => InModeOf(some.First(), build(some)), take);
 
         public Exception ToException(KeyError error) => KeyErrors.ToException(error, call, cluster.Keys);
+
+        /// <summary>A backup also meets the locks of clients that use API V1 in a cluster of mode v2.</summary>
+        private static IRegionRequest InModeOf(ByteString key, IRegionRequest request)
+        {
+            if (key.Span is not [TxnKeySpace.TxnPrefix, ..])
+                request.Context ??= new Context { ApiVersion = APIVersion.V1 };
+            return request;
+        }
     }
 }

@@ -52,6 +52,9 @@ internal sealed class CommonOptions
         Recursive = true,
     };
 
+    /// <summary>The option <c>--keyspace</c>, for a command whose parent has only the other options.</summary>
+    public Option Keyspace => _keyspace;
+
     public void AddTo(Command command)
     {
         command.Add(_endpoint);

@@ -29,6 +29,8 @@ internal static class CtlCommand
             LockCommand.Create(_common, _keys),
             KeyspaceCommand.Create(_common),
             MvccCommand.Create(_common, _keys),
+            FlashbackCommand.Create(_common, _keys),
+            ImportCommand.Create(_common),
             UnsafeCommand.Create(_common, _keys),
         };
         _common.AddTo(command);

@@ -21,7 +21,7 @@ internal static class RawCommand
         {
             Get(), Put(), Delete(), Scan(), DeleteRange(), CompareAndSwap(), TimeToLive(), Checksum(),
         };
-        foreach (var transfer in TransferCommands.Create(_common, _keys))
+        foreach (var transfer in new TransferCommands(_common, _keys, isTransactional: false).Create())
             command.Add(transfer);
         _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);

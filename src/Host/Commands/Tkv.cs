@@ -72,6 +72,8 @@ public static class Tkv
             ServerCommand.Create(),
             RawCommand.Create(),
             TxnCommand.Create(),
+            new BackupCommand().CreateBackup(),
+            new BackupCommand().CreateRestore(),
             CtlCommand.Create(),
             ConsoleCommand.Create(),
             BenchCommand.Create(),

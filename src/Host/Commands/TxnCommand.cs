@@ -16,12 +16,14 @@ internal static class TxnCommand
     {
         var command = new Command(
             "txn",
-            "Transactional keys: get, put, delete, scan, run (a script), shell (interactive)\n\n"
+            "Transactional keys: get, put, delete, scan, run (a script), shell (interactive), import, export\n\n"
                 + "Example: ./tkv txn put hello world && ./tkv txn get hello")
         {
             Get(),
             Put(), Delete(), Scan(), Run(), Shell(),
         };
+        foreach (var transfer in new TransferCommands(_common, _keys, isTransactional: true).Create())
+            command.Add(transfer);
         _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);
         return command;

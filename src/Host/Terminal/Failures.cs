@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using Akka.Configuration;
 using Akka.Remote;
 using RocksDbSharp;
+using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Storage;
@@ -22,6 +23,7 @@ internal static class Failures
         StorageException e => (ExitCode.Failed, e.Message),
         JournalFailedException or DataEngineFailedException => (ExitCode.Failed, failure.Message),
         RocksDbException e => (ExitCode.Failed, $"{e.Message}. {DiskErrors.Remedy}"),
+        BackupNotFoundException e => (ExitCode.NotFound, e.Message),
         TikvException e => (ExitCode.Failed, e.Message),
         RemoteTransportException { InnerException: SocketException cause } e =>
             (ExitCode.Failed, $"{e.Message.Replace(". See InnerException for details.", "", StringComparison.Ordinal)}: {cause.Message}"),

@@ -15,7 +15,7 @@ internal sealed class Utf8Lines(Stream stream, bool typed = false) : TextReader
     private const char LoneSurrogate = '\uDC00';
 
     /// <summary>Latin-1 has one character for each byte, so nothing is lost before <see cref="Decode"/>.</summary>
-    private readonly StreamReader _bytes = new(stream, Encoding.Latin1, detectEncodingFromByteOrderMarks: false);
+    private readonly StreamReader _bytes = new(stream, Encoding.Latin1, detectEncodingFromByteOrderMarks: false, bufferSize: 64 << 10);
     private bool _hasBegun;
 
     /// <param name="path">A file, or - for standard input.</param>

@@ -10,7 +10,7 @@ namespace TiKvActors.Host.Transfer;
 /// Everything up to <see cref="ImportedLines"/> is acknowledged. Puts are idempotent, so an interrupted import can continue from there.
 /// </remarks>
 /// <param name="hex">Whether keys and values in the lines are hexadecimal.</param>
-public sealed class Importer(Importer.Put put, Action<long, long> progress, bool hex = false)
+public sealed class Importer(Importer.Put put, Action<long, long> progress, bool hex = false, bool allowsTtl = true)
 {
     public const int BatchKeys = 256;
     public const int BatchBytes = 512 * 1024;
@@ -44,7 +44,7 @@ public sealed class Importer(Importer.Put put, Action<long, long> progress, bool
                 if (line < firstLine)
                     ImportedLines = line;
                 else if (text.Length > 0)
-                    await AddAsync(Parse(text, line), line, cancellation);
+                    await AddAsync(TransferLine.Read(text, line, hex, allowsTtl), line, cancellation);
                 if (_batch.Count >= BatchKeys || _batchBytes >= BatchBytes)
                     await SendAsync(line, cancellation);
             }
@@ -58,18 +58,6 @@ public sealed class Importer(Importer.Put put, Action<long, long> progress, bool
 
         await SendAsync(line, cancellation);
         await DrainAsync(0);
-    }
-
-    private TransferLine Parse(string text, long line)
-    {
-        try
-        {
-            return TransferLine.Parse(text, hex);
-        }
-        catch (FormatException e)
-        {
-            throw new CommandException(ExitCode.Failed, $"line {line}: {e.Message}");
-        }
     }
 
     private async Task AddAsync(TransferLine parsed, long line, CancellationToken cancellation)

@@ -1,12 +1,13 @@
 using System.Globalization;
+using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Host.Transfer;
 
 /// <summary>
-/// A line of <c>raw import</c> and <c>raw export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if the key expires. Key and
-/// value are either hexadecimal, or escaped so that they contain no tab or newline.
+/// A line of the commands <c>import</c> and <c>export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if the key expires.
+/// Key and value are either hexadecimal, or escaped so that they contain no tab or newline.
 /// </summary>
 /// <param name="Ttl">The time to live, which is written rounded up to whole seconds; null if the key never expires.</param>
 public readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)
@@ -33,6 +34,23 @@ public readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? T
         return hex
             ? new TransferLine(Convert.FromHexString(key), Convert.FromHexString(value), ttl)
             : new TransferLine(KeyText.Parse(key), KeyText.Parse(value), ttl);
+    }
+
+    /// <summary>Parses and checks a line of a file.</summary>
+    /// <exception cref="CommandException">The line cannot be stored. The message has its number.</exception>
+    public static TransferLine Read(string text, long number, bool hex, bool allowsTtl)
+    {
+        try
+        {
+            var line = Parse(text, hex);
+            return RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid ? throw new FormatException(invalid)
+                : line.Ttl is not null && !allowsTtl ? throw new FormatException("transactional keys have no time to live")
+                : line;
+        }
+        catch (FormatException e)
+        {
+            throw new CommandException(ExitCode.Failed, $"line {number}: {e.Message}");
+        }
     }
 
     public string Format(bool hex = false)

@@ -66,7 +66,7 @@ internal sealed class ExportRows(ExportRowsRequest request, TimeSpan deadline, R
         }
     }
 
-    /// <param name="current">The region with which the peer has checked the request. The snapshot may be newer or, if pinned, older.</param>
+    /// <param name="current">The region with which the peer checked the request. The snapshot may be newer or, if pinned, older.</param>
     private ExportRowsResponse Read(IDataSnapshot snapshot, ulong regionId, Region current, MonotonicClock clock)
     {
         if (snapshot.ReadRegionState(regionId) is not { State: PeerState.Normal, Region: var region }

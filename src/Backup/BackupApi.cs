@@ -1,0 +1,101 @@
+using System.Globalization;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup;
+
+/// <summary>
+/// Backs up a cluster of TiKvActors, and restores it. The rows pass through the calling process. A call takes as long as its data needs;
+/// it fails with a <see cref="TikvException"/> if one request makes no progress for three times
+/// <see cref="TikvClientOptions.CallTimeout"/>. Thread-safe.
+/// </summary>
+/// <example>
+/// <code>
+/// using var location = BackupLocation.Open("s3://backups/shop");
+/// var backup = await client.Backups.CreateAsync(location, new() { Keyspace = "shop" });
+/// await client.Backups.RestoreAsync(location, new() { Name = backup.Name, IntoKeyspace = "shop-copy" });
+/// </code>
+/// </example>
+public sealed class BackupApi
+{
+    private readonly TikvClient _client;
+
+    internal BackupApi(TikvClient client) => _client = client;
+
+    /// <summary>Returns the name that a backup gets by default.</summary>
+    public static string NameAt(DateTimeOffset time) =>
+        time.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss.fff'Z'", CultureInfo.InvariantCulture);
+
+    /// <summary>
+    /// Makes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp. Raw keys are
+    /// consistent within each region only. The client's own keyspace doesn't matter.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">An option is invalid, or doesn't fit the cluster.</exception>
+    /// <exception cref="BackupException">The backup exists already, or the storage has failed.</exception>
+    public Task<BackupInfo> CreateAsync(
+        BackupLocation location, BackupOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(location);
+        options ??= new BackupOptions();
+        var files = location.FilesOf(options.Name ?? NameAt(_client.Cluster.Environment.Time.GetUtcNow()), options.Key);
+        return BulkClient.RunAsync(
+            _client, cluster => new BackupJob(cluster, files, options).RunAsync(cancellationToken), cancellationToken);
+    }
+
+    /// <summary>
+    /// Restores a backup into empty key ranges, and creates the keyspaces that are missing. All files are checked first. The ranges refuse
+    /// requests until everything is written and verified. If the call fails or is cancelled meanwhile, they stay closed until it is
+    /// repeated, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
+    /// </summary>
+    /// <exception cref="TargetNotEmptyException">A range has keys.</exception>
+    /// <inheritdoc cref="CompareAsync" path="/exception"/>
+    public Task<RestoreResult> RestoreAsync(
+        BackupLocation location, RestoreOptions? options = null, CancellationToken cancellationToken = default) =>
+        RunAsync(location, options ?? new RestoreOptions(), job => job.RestoreAsync(cancellationToken), cancellationToken);
+
+    /// <summary>
+    /// Checks the files of a backup, and compares their checksums with those of the cluster's current keys. Raw keys that expire within
+    /// two minutes are left out on both sides. Changes nothing.
+    /// </summary>
+    /// <exception cref="BackupNotFoundException">There is no such backup.</exception>
+    /// <exception cref="BackupUnreadableException">A file is missing or damaged.</exception>
+    /// <exception cref="BackupException">The key is wrong, the backup is of another API mode, or the storage has failed.</exception>
+    public Task<IReadOnlyList<SectionComparison>> CompareAsync(
+        BackupLocation location, RestoreOptions? options = null, CancellationToken cancellationToken = default) =>
+        RunAsync(location, options ?? new RestoreOptions(), job => job.CompareAsync(cancellationToken), cancellationToken);
+
+    /// <summary>
+    /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The range refuses
+    /// requests meanwhile, and its open transactions are rolled back. After an interruption it stays closed until the call is repeated.
+    /// </summary>
+    /// <param name="start">The first key. Empty: no limit.</param>
+    /// <param name="end">The exclusive end. Empty: no limit.</param>
+    /// <param name="timestamp">A timestamp of the cluster, or milliseconds since 1970 UTC shifted left by 18 bits.</param>
+    /// <returns>The timestamp with which another flashback undoes this one.</returns>
+    /// <exception cref="InvalidRequestException">The range is empty or inverted, or the timestamp is in the future.</exception>
+    /// <exception cref="SnapshotTooOldException">The versions of that time are gone. Nothing has changed.</exception>
+    public Task<ulong> FlashbackAsync(TikvBytes start, TikvBytes end, ulong timestamp, CancellationToken cancellationToken = default)
+    {
+        RowRange.Check(start, end);
+        return BulkClient.RunAsync(_client, cluster =>
+        {
+            var range = RowRange.Of(cluster.Connection.TxnKeys, cluster.Connection.Environment.Options.Keyspace, start, end);
+            return new FlashbackJob(cluster, range, timestamp).RunAsync(cancellationToken);
+        }, cancellationToken);
+    }
+
+    private Task<T> RunAsync<T>(
+        BackupLocation location, RestoreOptions options, Func<RestoreJob, Task<T>> run, CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(location);
+        return BulkClient.RunAsync(_client, async cluster =>
+        {
+            var files = await location.FindAsync(options.Name, options.Key, cancellation);
+            if (options.Name is null)
+                options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");
+            return await run(await RestoreJob.OpenAsync(cluster, files, options, cancellation));
+        }, cancellation);
+    }
+}

@@ -1,0 +1,15 @@
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup;
+
+/// <summary>A backup, restore or bulk load has failed. The message says why, and what is left of it.</summary>
+public class BackupException(string message, Exception? inner = null) : TikvException(message, inner);
+
+/// <summary>The location has no such backup.</summary>
+public sealed class BackupNotFoundException(string message) : BackupException(message);
+
+/// <summary>A file of a backup is missing, altered, or of a newer format. The message names it.</summary>
+public sealed class BackupUnreadableException(string message, Exception? inner = null) : BackupException(message, inner);
+
+/// <summary>A restore or bulk load was refused because its range has keys or locks. No key was written.</summary>
+public sealed class TargetNotEmptyException(string message) : BackupException(message);

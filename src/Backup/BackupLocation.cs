@@ -1,0 +1,108 @@
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Locations;
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup;
+
+/// <summary>
+/// A folder, or a prefix in an S3 bucket, that holds backups by name. Its calls need no cluster. If the storage fails, they throw a
+/// <see cref="BackupException"/>. Thread-safe.
+/// </summary>
+public sealed class BackupLocation : IDisposable
+{
+    private readonly IBackupStorage _storage;
+
+    internal BackupLocation(IBackupStorage storage) => _storage = storage;
+
+    /// <summary>Opens a location without accessing it.</summary>
+    /// <param name="location">
+    /// A folder, or <c>s3://BUCKET/PREFIX</c> with the optional parameters <c>endpoint=URL</c> and <c>region=NAME</c>. Credentials come
+    /// from where the AWS SDK looks for them: the environment, a profile, or the machine's role.
+    /// </param>
+    /// <exception cref="InvalidRequestException">The location is malformed, or contains credentials.</exception>
+    public static BackupLocation Open(string location)
+    {
+        ArgumentNullException.ThrowIfNull(location);
+        if (location.StartsWith("s3:", StringComparison.OrdinalIgnoreCase))
+            return new BackupLocation(new S3Storage(location));
+        return string.IsNullOrWhiteSpace(location) || location.Contains("://", StringComparison.Ordinal) || location.Contains('\0')
+            ? throw new InvalidRequestException("a location is a folder, or s3://BUCKET/PREFIX")
+            : new BackupLocation(new FolderStorage(Path.GetFullPath(location)));
+    }
+
+    /// <summary>Lists the backups, the oldest one first. Those that are damaged come before all others.</summary>
+    public Task<IReadOnlyList<BackupInfo>> ListAsync(CancellationToken cancellationToken = default) =>
+        Task.Run<IReadOnlyList<BackupInfo>>(async () =>
+        {
+            var backups = new List<BackupInfo>();
+            foreach (var name in (await _storage.ListFoldersAsync(cancellationToken)).Where(BackupFiles.IsName))
+            {
+                try
+                {
+                    if (await FilesOf(name, key: null).FindManifestAsync(cancellationToken) is { } manifest)
+                        backups.Add(manifest.ToInfo(name));
+                }
+                catch (BackupUnreadableException e)
+                {
+                    backups.Add(new BackupInfo { Name = name, State = BackupState.Damaged, Problem = e.Message });
+                }
+            }
+
+            return [.. backups.OrderBy(backup => backup.Timestamp).ThenBy(backup => backup.Name, StringComparer.Ordinal)];
+        }, cancellationToken);
+
+    /// <summary>Describes a backup.</summary>
+    /// <param name="name">Null for the newest complete backup.</param>
+    /// <param name="key">The key with which the backup was encrypted.</param>
+    /// <exception cref="BackupNotFoundException">There is no such backup.</exception>
+    /// <exception cref="BackupUnreadableException">A file that the call reads is missing or damaged.</exception>
+    public Task<BackupInfo> GetAsync(string? name = null, BackupKey? key = null, CancellationToken cancellationToken = default) =>
+        Task.Run(async () =>
+        {
+            var files = await FindAsync(name, key, cancellationToken);
+            return (await files.ReadManifestAsync(cancellationToken)).ToInfo(files.Name);
+        }, cancellationToken);
+
+    /// <summary>Reads every file of a complete backup, and checks it against the manifest.</summary>
+    /// <inheritdoc cref="GetAsync"/>
+    public Task<BackupInfo> VerifyAsync(
+        string? name = null, BackupKey? key = null, IProgress<TransferProgress>? progress = null,
+        CancellationToken cancellationToken = default) =>
+        Task.Run(async () =>
+        {
+            var files = await FindAsync(name, key, cancellationToken);
+            var (manifest, content) = await files.ReadCompleteAsync(cancellationToken);
+            await files.VerifyAsync([.. content.AllFiles()], progress, cancellationToken);
+            return manifest.ToInfo(files.Name);
+        }, cancellationToken);
+
+    /// <summary>Deletes a backup in any state. Other files in its folder stay.</summary>
+    /// <returns>False if there is no such backup.</returns>
+    public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default) =>
+        Task.Run(() => FilesOf(name, key: null).DeleteAsync(cancellationToken), cancellationToken);
+
+    /// <summary>Closes the connections to the storage.</summary>
+    public void Dispose() => _storage.Dispose();
+
+    /// <summary>Returns the full path of the folder, or the URL without its parameters.</summary>
+    public override string ToString() => _storage.Describe("");
+
+    internal BackupFiles FilesOf(string name, BackupKey? key) => new(_storage, name, key);
+
+    /// <param name="name">Null for the newest complete backup.</param>
+    internal async Task<BackupFiles> FindAsync(string? name, BackupKey? key, CancellationToken cancellation)
+    {
+        if (name is not null)
+            return FilesOf(name, key);
+        var all = await ListAsync(cancellation);
+        // Taking an older backup in silence would lose data.
+        if (all.FirstOrDefault(backup => backup.State == BackupState.Damaged) is { } damaged)
+            throw new BackupUnreadableException($"{damaged.Problem}. That may be the newest backup: to use another one, give its name");
+        var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
+        if (complete.DistinctBy(backup => backup.Scope).Count() > 1)
+            throw new InvalidRequestException($"{this} has backups of different keyspaces or ranges: give the name of one");
+        return complete is [.., var newest]
+            ? FilesOf(newest.Name, key)
+            : throw new BackupNotFoundException($"{this} has no complete backup. A location is the folder above the backups' own folders");
+    }
+}

@@ -1,0 +1,183 @@
+using System.Buffers;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.RegularExpressions;
+using Google.Protobuf;
+using TiKvActors.Backup.Locations;
+using TiKvActors.Client;
+using TiKvActors.Protocol.Rows;
+using ZstdSharp;
+
+namespace TiKvActors.Backup.Format;
+
+/// <summary>Reads and writes the files of one backup (docs/internals/backup.md). Thread-safe.</summary>
+internal sealed partial class BackupFiles(IBackupStorage storage, string name, BackupKey? key)
+{
+    /// <summary>A data file ends with the page of rows that makes it this large, before compression.</summary>
+    public const int FileBytes = 8 << 20;
+
+    /// <summary>The number of data files that are read or written at a time.</summary>
+    public const int Parallelism = 4;
+
+    private const string ManifestFile = "manifest.json";
+    private const string ProgressFile = "progress.json";
+
+    /// <summary>More than any data file has: <see cref="FileBytes"/>, a page, and the largest row.</summary>
+    private const int MaxFileBytes = 32 << 20;
+
+    public string Name { get; } = IsName(name) ? name : throw new InvalidRequestException(
+        $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first");
+
+    public static bool IsName(string name) => BackupName().IsMatch(name);
+
+    public override string ToString() => storage.Describe(Name);
+
+    /// <summary>Reads the manifest or, if there is none, the progress of the unfinished backup.</summary>
+    /// <returns>Null if there is neither.</returns>
+    /// <inheritdoc cref="ManifestCodec.Decode(byte[], string, BackupKey)" path="/exception"/>
+    public async Task<Manifest?> FindManifestAsync(CancellationToken cancellation)
+    {
+        // A backup that ends meanwhile writes its manifest, and then deletes its progress.
+        foreach (var file in new[] { ManifestFile, ProgressFile, ManifestFile })
+        {
+            if (await storage.ReadAsync(PathOf(file), cancellation) is { } bytes)
+                return ManifestCodec.Decode(bytes, storage.Describe(PathOf(file)), key);
+        }
+
+        return (await storage.ListFilesAsync(Name, cancellation)).Keys.Any(DataFileName().IsMatch)
+            ? throw new BackupUnreadableException($"{storage.Describe(PathOf(ManifestFile))} is missing")
+            : null;
+    }
+
+    public async Task<Manifest> ReadManifestAsync(CancellationToken cancellation) =>
+        await FindManifestAsync(cancellation) ?? throw new BackupNotFoundException($"there is no backup {this}");
+
+    /// <summary>Reads the manifest of a backup whose rows are needed.</summary>
+    public async Task<(Manifest Manifest, Content Content)> ReadCompleteAsync(CancellationToken cancellation)
+    {
+        var manifest = await ReadManifestAsync(cancellation);
+        if (!manifest.IsComplete)
+            throw new BackupException($"backup {this} is unfinished: it is still running, or was interrupted");
+        var content = ContentOf(manifest);
+        return content.Sections.Any(s => s.Gaps().Any()) || !content.AllFiles().All(file => DataFileName().IsMatch(file.Name))
+            ? throw Damaged(ManifestFile, "its files don't cover its ranges")
+            : (manifest, content);
+    }
+
+    /// <summary>Also refuses a plain backup if there is a key: it could be a forgery in the place of the encrypted one.</summary>
+    public Content ContentOf(Manifest manifest) => key is not null && !manifest.IsEncrypted
+        ? throw new BackupException($"backup {this} is not encrypted, but an encryption key was given")
+        : manifest.Content ?? throw new BackupException($"backup {this} is encrypted: its encryption key must be given");
+
+    public Task WriteProgressAsync(Summary summary, Content content, CancellationToken cancellation) =>
+        storage.WriteAsync(PathOf(ProgressFile), ManifestCodec.Encode(summary, content, key), overwrite: true, cancellation);
+
+    /// <summary>Completes the backup, and deletes what interrupted attempts have left.</summary>
+    public async Task WriteManifestAsync(Summary summary, Content content, CancellationToken cancellation)
+    {
+        if (await FindLostFileAsync(content, cancellation) is { } lost)
+            throw new BackupException($"{lost} was deleted or changed while the backup ran");
+        // Of two writers of the same backup, only one may go on to delete the files that it doesn't know. The manifest that exists may
+        // also be this one, from an attempt whose answer was lost.
+        var bytes = ManifestCodec.Encode(summary, content, key);
+        if (!await storage.WriteAsync(PathOf(ManifestFile), bytes, overwrite: false, cancellation)
+            && !(await storage.ReadAsync(PathOf(ManifestFile), cancellation)).AsSpan().SequenceEqual(bytes))
+            throw new BackupException($"another program has completed backup {this} meanwhile");
+        await DeleteExceptAsync([ManifestFile, .. content.AllFiles().Select(file => file.Name)], cancellation);
+    }
+
+    /// <returns>The full name of a data file that is missing, or has another size; null if there is none.</returns>
+    public async Task<string?> FindLostFileAsync(Content content, CancellationToken cancellation)
+    {
+        var sizes = await storage.ListFilesAsync(Name, cancellation);
+        var lost = content.AllFiles().FirstOrDefault(file => sizes.GetValueOrDefault(file.Name) != file.StoredBytes);
+        return lost is null ? null : storage.Describe(PathOf(lost.Name));
+    }
+
+    /// <summary>Deletes the backup's own files, the manifest first, so that what an interruption leaves doesn't look complete.</summary>
+    /// <returns>False if there were none.</returns>
+    public async Task<bool> DeleteAsync(CancellationToken cancellation)
+    {
+        var files = await storage.ListFilesAsync(Name, cancellation);
+        if (!files.Keys.Any(OwnFileName().IsMatch))
+            return false;
+        // Other programs have files of these names, too.
+        if (!files.Keys.Any(DataFileName().IsMatch) && !files.Keys.All(OwnFileName().IsMatch))
+            await ReadManifestAsync(cancellation);
+        await storage.DeleteAsync(PathOf(ManifestFile), cancellation);
+        await DeleteExceptAsync([], cancellation);
+        return true;
+    }
+
+    /// <param name="sum">The sum that the stores have computed. A restore compares it with the rows.</param>
+    public async Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
+    {
+        var file = $"{Guid.NewGuid():N}.rows";
+        var buffer = ArrayPool<byte>.Shared.Rent(Compressor.GetCompressBound(rows.Length));
+        ReadOnlyMemory<byte> stored;
+        using (var compressor = new Compressor(level: 1))
+            stored = buffer.AsMemory(0, compressor.Wrap(rows.Span, buffer.AsSpan()));
+        if (key is not null)
+            stored = key.Encrypt(stored.Span, associated: Encoding.ASCII.GetBytes(file));
+        var hash = ByteString.CopyFrom(SHA256.HashData(stored.Span));
+        await storage.WriteAsync(PathOf(file), stored, overwrite: true, cancellation);
+        ArrayPool<byte>.Shared.Return(buffer);
+        return new DataFile(file, stored.Length, hash, sum);
+    }
+
+    /// <summary>Returns the packed rows of a file.</summary>
+    /// <exception cref="BackupUnreadableException">The file is missing or damaged.</exception>
+    public async Task<ReadOnlyMemory<byte>> ReadRowsAsync(DataFile file, CancellationToken cancellation)
+    {
+        var stored = await storage.ReadAsync(PathOf(file.Name), cancellation)
+            ?? throw new BackupUnreadableException($"{storage.Describe(PathOf(file.Name))} is missing");
+        if (stored.Length != file.StoredBytes)
+            throw Damaged(file.Name, $"it has {stored.Length} bytes instead of {file.StoredBytes}");
+        if (!file.Sha256.Span.SequenceEqual(SHA256.HashData(stored)))
+            throw Damaged(file.Name, "its checksum doesn't match");
+        try
+        {
+            var compressed = key?.Decrypt(stored, associated: Encoding.ASCII.GetBytes(file.Name)) ?? stored;
+            var buffer = GC.AllocateUninitializedArray<byte>((int)Math.Min(Decompressor.GetDecompressedSize(compressed), MaxFileBytes));
+            using var decompressor = new Decompressor();
+            var rows = buffer.AsMemory(0, decompressor.Unwrap(compressed.AsSpan(), buffer.AsSpan()));
+            return RowSum.Of(rows.Span) == file.Rows ? rows : throw Damaged(file.Name, "its rows are not those that were read");
+        }
+        catch (Exception e) when (e is CryptographicException or ZstdException or InvalidDataException)
+        {
+            throw Damaged(file.Name, e.Message);
+        }
+    }
+
+    /// <summary>Reads files, and so checks them.</summary>
+    /// <inheritdoc cref="ReadRowsAsync" path="/exception"/>
+    public Task VerifyAsync(IReadOnlyList<DataFile> files, IProgress<TransferProgress>? progress, CancellationToken cancellation)
+    {
+        var meter = new TransferMeter(progress, "check files", files.Sum(file => file.Rows.Bytes));
+        return Concurrently.ForEachAsync(files.ToAsyncEnumerable(), Parallelism, async (file, token) =>
+        {
+            await ReadRowsAsync(file, token);
+            meter.Add(file.Rows.Keys, file.Rows.Bytes);
+        }, cancellation);
+    }
+
+    private async Task DeleteExceptAsync(HashSet<string> kept, CancellationToken cancellation)
+    {
+        var files = (await storage.ListFilesAsync(Name, cancellation)).Keys.Where(f => OwnFileName().IsMatch(f) && !kept.Contains(f));
+        await Concurrently.ForEachAsync(
+            files.ToAsyncEnumerable(), 4 * Parallelism, (file, token) => storage.DeleteAsync(PathOf(file), token), cancellation);
+    }
+
+    private string PathOf(string file) => $"{Name}/{file}";
+
+    private BackupUnreadableException Damaged(string file, string why) => new($"{storage.Describe(PathOf(file))} is damaged: {why}");
+
+    [GeneratedRegex(@"\A[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}\z")]
+    private static partial Regex BackupName();
+
+    [GeneratedRegex(@"\A[0-9a-f]{32}\.rows\z")]
+    private static partial Regex DataFileName();
+
+    [GeneratedRegex(@"\A([0-9a-f]{32}\.rows|manifest\.json|progress\.json)(\.[0-9a-f]{32}\.tmp)?\z")]
+    private static partial Regex OwnFileName();
+}

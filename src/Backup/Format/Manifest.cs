@@ -1,0 +1,81 @@
+using Google.Protobuf;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Keyspacepb;
+using TiKvActors.Protocol.Rows;
+
+namespace TiKvActors.Backup.Format;
+
+// The names of the properties below are part of the format: see docs/internals/backup.md.
+
+/// <summary>The part of a manifest that is never encrypted. It has no keys.</summary>
+/// <param name="Timestamp">The timestamp at which transactional keys are read.</param>
+/// <param name="EndTimestamp">A timestamp from after the last read; 0 while the backup is unfinished.</param>
+internal sealed record Summary(
+    ulong ClusterId, TikvApiVersion ApiMode, string Scope, ulong Timestamp, ulong EndTimestamp = 0, long Keys = 0, long Bytes = 0,
+    long StoredBytes = 0);
+
+/// <summary>The part of a manifest that is encrypted if the backup is.</summary>
+internal sealed record Content(
+    IReadOnlyList<SavedKeyspace> Keyspaces, IReadOnlyDictionary<string, string> Settings, IReadOnlyList<PlacementRule> PlacementRules,
+    IReadOnlyList<Section> Sections)
+{
+    public IEnumerable<DataFile> AllFiles() => Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
+}
+
+internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
+
+/// <param name="Parts">In key order. In a complete backup they cover the range.</param>
+internal sealed record Section(RowRange Range, IReadOnlyList<Part> Parts)
+{
+    public RowSum Sum() => Parts.Aggregate(default(RowSum), (sum, part) => sum + (part.File?.Rows ?? default));
+
+    public RowRange RangeOf(Part part) => Range with { Start = part.Start, End = part.End };
+
+    /// <summary>Returns the ranges that no part covers.</summary>
+    public IEnumerable<RowRange> Gaps()
+    {
+        var rest = Range;
+        foreach (var part in Parts)
+        {
+            if (rest is not null && KeyRanges.Compare(rest.Start, part.Start) < 0)
+                yield return rest with { End = part.Start };
+            rest = rest?.After(part.End);
+        }
+
+        if (rest is not null)
+            yield return rest;
+    }
+}
+
+/// <summary>A range of request keys that was read.</summary>
+/// <param name="File">Null if the range has no rows.</param>
+internal sealed record Part(ByteString Start, ByteString End, DataFile? File);
+
+/// <param name="Sha256">The hash of the file as it is stored.</param>
+internal sealed record DataFile(string Name, long StoredBytes, ByteString Sha256, RowSum Rows);
+
+/// <summary>Describes a backup.</summary>
+/// <param name="Content">Null if it is encrypted, and no key was given.</param>
+internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncrypted)
+{
+    public bool IsComplete => Summary.EndTimestamp != 0;
+
+    public BackupInfo ToInfo(string name) => new()
+    {
+        Name = name,
+        State = IsComplete ? BackupState.Complete : BackupState.Unfinished,
+        ClusterId = Summary.ClusterId,
+        ApiVersion = Summary.ApiMode,
+        Scope = Summary.Scope,
+        Timestamp = Summary.Timestamp,
+        Keys = Summary.Keys,
+        Bytes = Summary.Bytes,
+        StoredBytes = Summary.StoredBytes,
+        IsEncrypted = IsEncrypted,
+        Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
+        Settings = Content?.Settings ?? new Dictionary<string, string>(),
+        PlacementRules = Content?.PlacementRules.Select(rule => rule.Id).ToList() ?? [],
+    };
+}

@@ -1,0 +1,64 @@
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Imports;
+using TiKvActors.Backup.Jobs;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Backup;
+
+/// <summary>
+/// Loads many keys at once, and manages imports: restores and bulk loads that have not ended. <see cref="BackupApi"/> describes the time
+/// limits. Thread-safe.
+/// </summary>
+public sealed class ImportApi
+{
+    private readonly TikvClient _client;
+
+    internal ImportApi(TikvClient client) => _client = client;
+
+    /// <summary>
+    /// Writes rows to the client's keyspace, all or none. The range from their smallest to their greatest key must be empty, and refuses
+    /// requests until everything is written and verified. If the call fails or is cancelled meanwhile, the range stays closed until the
+    /// call is repeated with the same rows, which resumes it, or until <see cref="AbortAsync"/>.
+    /// </summary>
+    /// <param name="rows">In any order. Of rows with the same key, the last one wins. TTLs count from the beginning of the call.</param>
+    /// <returns>The number of rows that were read.</returns>
+    /// <exception cref="TargetNotEmptyException">The range has keys.</exception>
+    /// <exception cref="InvalidRequestException">A row is too large, or has a TTL that is not allowed. Nothing was written.</exception>
+    public Task<long> LoadAsync(
+        IAsyncEnumerable<RawKeyValue> rows, BulkLoadOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(rows);
+        options ??= new BulkLoadOptions();
+        return BulkClient.RunAsync(
+            _client, cluster => new BulkLoadJob(cluster, options).RunAsync(rows, cancellationToken), cancellationToken);
+    }
+
+    /// <summary>Lists the imports that are running, or were interrupted.</summary>
+    public Task<IReadOnlyList<ImportInfo>> ListAsync(CancellationToken cancellationToken = default) =>
+        RunAsync<IReadOnlyList<ImportInfo>>(async all => [.. (await all.ListAsync(cancellationToken)).Select(Describe)], cancellationToken);
+
+    /// <summary>
+    /// Deletes what an import has written, and opens its ranges. The old versions of keys that were deleted there before the import are
+    /// gone, too. If the import is still running, it fails.
+    /// </summary>
+    /// <returns>False if there is no such import.</returns>
+    /// <exception cref="BackupException">The import was committed already. Its keys are open to clients now.</exception>
+    public Task<bool> AbortAsync(ulong id, CancellationToken cancellationToken = default) =>
+        RunAsync(async all => await all.AbortAsync(id, cancellationToken) switch
+        {
+            { State: ImportState.Committed } => throw new BackupException($"import {id} was complete already, so its keys stay"),
+            var import => import is not null,
+        }, cancellationToken);
+
+    /// <inheritdoc cref="ImportRecords.FinishAsync"/>
+    internal Task FinishAsync(Import import, CancellationToken cancellation) =>
+        RunAsync(all => all.FinishAsync(import, cancellation), cancellation);
+
+    private static ImportInfo Describe(Import import) => new(
+        import.Id, import.Description, import.State.ToString().ToLowerInvariant(), (long)import.DoneBytes, (long)import.TotalBytes,
+        DateTimeOffset.FromUnixTimeMilliseconds(import.ChangedAt));
+
+    private Task<T> RunAsync<T>(Func<ImportRecords, Task<T>> run, CancellationToken cancellation) =>
+        BulkClient.RunAsync(_client, cluster => run(new ImportRecords(cluster)), cancellation);
+}

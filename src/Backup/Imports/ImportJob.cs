@@ -1,0 +1,189 @@
+using Google.Protobuf;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Rows;
+
+namespace TiKvActors.Backup.Imports;
+
+/// <summary>
+/// Fills empty ranges so that clients see nothing or everything: closes their regions, writes and verifies each piece, commits in PD, and
+/// opens the regions. After an interruption, a job with the same plan goes on. See docs/internals/backup.md.
+/// </summary>
+internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
+{
+    /// <summary>Limits a request of tiny rows, each of which takes more room in the log than in the request.</summary>
+    private const int MaxBatchRows = 8192;
+
+    private readonly ImportRecords _records = new(cluster);
+
+    /// <summary>Checks that the ranges are empty, or are those of an interrupted import from the same source.</summary>
+    /// <returns>That import; null if the ranges are empty.</returns>
+    /// <exception cref="BackupException">A range has keys, or another import has closed it.</exception>
+    public async Task<Import?> CheckTargetAsync(string source, IReadOnlyList<RowRange> ranges, CancellationToken cancellation)
+    {
+        while (await _records.FindOverlappingAsync(ranges, cancellation) is { } import)
+        {
+            if (import.State != ImportState.Aborted)
+                return import.Source == source ? import : throw ImportRecords.InTheWay(import);
+            await _records.FinishAsync(import, cancellation);
+        }
+
+        await CheckEmptyAsync(ranges, importId: 0, cancellation);
+        return null;
+    }
+
+    public async Task RunAsync(ImportPlan plan, CancellationToken cancellation)
+    {
+        if (plan.Ranges.Count == 0)
+            return;
+        var import = await CheckTargetAsync(plan.Source, plan.Ranges, cancellation);
+        if (import is not null)
+            options.OnNotice?.Invoke($"resuming import {import.Id}");
+        import ??= await _records.BeginAsync(plan, cancellation);
+        try
+        {
+            if (import.State == ImportState.Closing)
+                import = await CloseAsync(import, plan, cancellation);
+            if (import.State == ImportState.Writing)
+            {
+                if (import.DonePieces == 0)
+                    await new RegionSpreader(cluster, options.OnNotice).RunAsync(plan, cancellation);
+                await WriteAllAsync(import, plan, cancellation);
+                import = await AdvanceAsync(new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed }, cancellation);
+            }
+
+            await _records.FinishAsync(import, cancellation);
+        }
+        catch (Exception e) when (e is TikvException and not (TargetNotEmptyException or EndedException) or OperationCanceledException)
+        {
+            options.OnNotice?.Invoke(import.State == ImportState.Committed
+                ? "all keys are written and verified, and the cluster opens them to clients by itself"
+                : $"import {import.Id} is unfinished, and its keys are closed to clients. "
+                    + $"Run it again to resume it, or undo it by ImportApi.AbortAsync({import.Id})");
+            throw;
+        }
+    }
+
+    private async Task<Import> CloseAsync(Import import, ImportPlan plan, CancellationToken cancellation)
+    {
+        try
+        {
+            await _records.CloseAsync(import, cancellation);
+            // A client may have written since the first check.
+            await CheckEmptyAsync(plan.Ranges, import.Id, cancellation);
+        }
+        catch (TikvException e) when (e is TargetNotEmptyException or ServerErrorException)
+        {
+            await _records.AbortAsync(import.Id, cancellation);
+            throw e as BackupException ?? new EndedException($"{e.Message}. Nothing was written");
+        }
+
+        // This timestamp is above all reads that the regions have served, and above their safe timestamps.
+        var commitTs = await cluster.TimestampAsync(cancellation);
+        return await AdvanceAsync(
+            new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing, CommitTs = commitTs }, cancellation);
+    }
+
+    /// <param name="importId">The import that has closed the ranges; 0 if they are open, so that locks can still be resolved.</param>
+    private async Task CheckEmptyAsync(IReadOnlyList<RowRange> ranges, ulong importId, CancellationToken cancellation)
+    {
+        foreach (var range in ranges)
+        {
+            var held = range.Kind == KeyKind.Raw ? null
+                : importId == 0 ? await cluster.ClearLocksAsync(range, await cluster.TimestampAsync(cancellation), cancellation)
+                : (await cluster.FindLocksAsync(range, ulong.MaxValue, cancellation)).FirstOrDefault();
+            if (held is not null)
+                throw NotEmpty(range, $"a transaction has locked {KeyText.Brief(range.UserKeyOf(held.Key).Span)}");
+            var now = await cluster.TimestampAsync(cancellation);
+            var reader = new RowReader(cluster, range, new ExportRowsRequest { Version = now, ImportId = importId, PageBytes = 1 });
+            while (reader.Rest is not null)
+            {
+                if (await reader.ReadAsync(cancellation) is { Rows.IsEmpty: false } page)
+                    throw NotEmpty(range, $"there is {KeyText.Brief(new PackedRow(page.Rows.Span).Key)}");
+            }
+        }
+
+        static TargetNotEmptyException NotEmpty(RowRange range, string found) =>
+            new($"the target is not empty: among the {range}, {found}");
+    }
+
+    private async Task WriteAllAsync(Import import, ImportPlan plan, CancellationToken cancellation)
+    {
+        var meter = new TransferMeter(options.Progress, "write", (long)import.TotalBytes, options.BytesPerSecond ?? 0);
+        meter.Add(0, (long)import.DoneBytes);
+        var done = new AdvanceImportRequest
+        {
+            Id = import.Id,
+            State = ImportState.Writing,
+            CommitTs = import.CommitTs,
+            DonePieces = import.DonePieces,
+            DoneBytes = import.DoneBytes,
+        };
+        // The sizes of the pieces that are done while an earlier one is not.
+        var ahead = new Dictionary<int, long>();
+        var pieces = plan.Pieces.Index().Skip((int)import.DonePieces).ToAsyncEnumerable();
+        await Concurrently.ForEachAsync(pieces, BackupFiles.Parallelism, async (next, token) =>
+        {
+            var bytes = await WriteAsync(import, await next.Item(token), meter, token);
+            AdvanceImportRequest progress;
+            lock (ahead)
+            {
+                ahead.Add(next.Index, bytes);
+                for (; ahead.Remove((int)done.DonePieces, out var size); done.DonePieces++)
+                    done.DoneBytes += (ulong)size;
+                progress = done.Clone();
+            }
+
+            await AdvanceAsync(progress, token);
+        }, cancellation);
+    }
+
+    /// <summary>Writes a piece, and checks that the cluster then has exactly its rows.</summary>
+    /// <returns>The size of its keys and values.</returns>
+    private async Task<long> WriteAsync(Import import, Piece piece, TransferMeter meter, CancellationToken cancellation)
+    {
+        var (range, router, written) = (piece.Range, cluster.RouterOf(piece.Range), 0L);
+        var call = cluster.Start($"writing {range}", cancellation);
+        for (var rest = piece.Rows; !rest.IsEmpty;)
+        {
+            var region = await router.LocateAsync(call, range.RequestKeyOf(new PackedRow(rest.Span).Key));
+            var (length, keys, bytes) = MeasureBatch(rest.Span, range.UserKeyOf(region.End).Span, meter.BatchBytes);
+            var rows = UnsafeByteOperations.UnsafeWrap(rest[..length]);
+            var request = new ImportRowsRequest { Space = range.ToSpace(), ImportId = import.Id, CommitTs = import.CommitTs, Rows = rows };
+            if (await router.TryAsync<ImportRowsResponse>(call, region, request.Clone) is null)
+                continue;
+            await meter.AddAndPaceAsync(keys, bytes, cancellation);
+            (rest, written, call) = (rest[length..], written + bytes, cluster.Start($"writing {range}", cancellation));
+        }
+
+        var (expected, found) = await RowReader.CompareAsync(cluster, range, piece.Rows, import.Id, cancellation);
+        return expected == found ? written : throw new BackupException(
+            $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was written: {found.Keys} keys "
+                + $"with checksum {found.Checksum:x16}, instead of {expected.Keys} with {expected.Checksum:x16}");
+    }
+
+    /// <summary>Measures the first rows, at least one, that are below an end and fit into one request.</summary>
+    private static (int Length, int Keys, long Bytes) MeasureBatch(ReadOnlySpan<byte> rows, ReadOnlySpan<byte> end, int maxLength)
+    {
+        var (length, keys, bytes) = (0, 0, 0L);
+        foreach (var row in PackedRow.All(rows))
+        {
+            if (keys > 0 && (keys == MaxBatchRows || length + row.Bytes.Length > maxLength || !RegionKeys.Contains([], end, row.Key)))
+                break;
+            (length, keys, bytes) = (length + row.Bytes.Length, keys + 1, bytes + row.Key.Length + row.Value.Length);
+        }
+
+        return (length, keys, bytes);
+    }
+
+    private async Task<Import> AdvanceAsync(AdvanceImportRequest request, CancellationToken cancellation) =>
+        await _records.AdvanceAsync(request, cancellation) is { State: not ImportState.Aborted } import
+            ? import
+            : throw new EndedException($"import {request.Id} was aborted or finished elsewhere");
+
+    /// <summary>The import has failed, and there is nothing to resume.</summary>
+    private sealed class EndedException(string message) : BackupException(message);
+}

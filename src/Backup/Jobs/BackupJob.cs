@@ -1,0 +1,152 @@
+using System.Buffers;
+using System.Collections.Concurrent;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Rows;
+
+namespace TiKvActors.Backup.Jobs;
+
+/// <summary>Makes or resumes one backup (docs/internals/backup.md). Progress is kept by key range, so regions may change freely.</summary>
+internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOptions options)
+{
+    /// <summary>How often a region is begun again because its store has lost the pinned snapshot.</summary>
+    private const int MaxRestarts = 20;
+
+    /// <summary>How long an interrupted backup holds garbage collection back.</summary>
+    private static readonly TimeSpan _barrierTtl = TimeSpan.FromMinutes(5);
+
+    private readonly ConcurrentQueue<ArrayBufferWriter<byte>> _buffers = [];
+
+    /// <summary>Versions that the backup needs were erased.</summary>
+    private sealed class ErasedException(RowRange range) : BackupException(
+        $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, so the backup was discarded");
+
+    public async Task<BackupInfo> RunAsync(CancellationToken cancellation)
+    {
+        var (summary, content) = await BeginAsync(cancellation);
+        var progress = new BackupProgress(files, summary, content);
+        var meter = await CreateMeterAsync(content, cancellation);
+        meter.Add(0, summary.Bytes);
+        var regions = content.Sections.ToAsyncEnumerable()
+            .SelectMany(section => cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range)));
+        var barrier = BarrierOf(summary, content);
+        try
+        {
+            await (barrier?.HoldAsync(CopyAllAsync, cancellation) ?? CopyAllAsync(cancellation));
+        }
+        catch (ErasedException)
+        {
+            await files.DeleteAsync(cancellation);
+            await barrier!.DeleteAsync(cancellation);
+            throw;
+        }
+
+        (summary, content) = progress.Snapshot();
+        summary = summary with { EndTimestamp = await cluster.TimestampAsync(cancellation) };
+        await files.WriteManifestAsync(summary, content, cancellation);
+        return new Manifest(summary, content, options.Key is not null).ToInfo(files.Name);
+
+        Task CopyAllAsync(CancellationToken stop) => Concurrently.ForEachAsync(regions, BackupFiles.Parallelism, async (next, token) =>
+        {
+            var restarts = 0;
+            for (var rest = next.Range; rest is not null;)
+            {
+                if (await TryCopyRegionAsync(rest, summary.Timestamp, meter, token) is { } parts)
+                {
+                    await progress.AddAsync(next.Section, parts, token);
+                    (rest, restarts) = (rest.After(parts[^1].End), 0);
+                }
+                else if (++restarts == MaxRestarts)
+                {
+                    throw new BackupException($"no store could keep a snapshot of a region of {rest} until it was read");
+                }
+            }
+        }, stop);
+    }
+
+    /// <summary>Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.</summary>
+    private async Task<(Summary Summary, Content Content)> BeginAsync(CancellationToken cancellation)
+    {
+        var found = await files.FindManifestAsync(cancellation);
+        if (found is { IsComplete: true })
+            throw new BackupException($"backup {files} exists already: choose another name, or delete it");
+        var (summary, content) = await BackupPlan.CreateAsync(cluster, options, cancellation);
+        if (found is not null)
+        {
+            var earlier = files.ContentOf(found);
+            if ((found.Summary.ClusterId, found.Summary.Scope) != (summary.ClusterId, summary.Scope)
+                || (BackupPlan.HasRange(options)
+                    && !earlier.Sections.Select(s => s.Range).SequenceEqual(content.Sections.Select(s => s.Range))))
+                throw new BackupException($"{files} is an unfinished backup of another cluster or other keys: choose another name");
+            var obstacle = await files.FindLostFileAsync(earlier, cancellation) is { } lost ? $"{lost} is lost"
+                : await TrySetBarrierAsync(found.Summary, earlier, cancellation) ? null
+                : "garbage collection has passed its timestamp";
+            options.OnNotice?.Invoke(obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}");
+            if (obstacle is null)
+                return (found.Summary, earlier);
+        }
+
+        await files.WriteProgressAsync(summary, content, cancellation);
+        return await TrySetBarrierAsync(summary, content, cancellation)
+            ? (summary, content)
+            : throw new BackupException("garbage collection passed the backup's timestamp before it could begin: raise tikv.gc.life-time");
+    }
+
+    private async Task<bool> TrySetBarrierAsync(Summary summary, Content content, CancellationToken cancellation) =>
+        BarrierOf(summary, content) is not { } barrier || await barrier.TrySetAsync(cancellation);
+
+    /// <returns>Null if the backup needs no old versions.</returns>
+    private VersionHold? BarrierOf(Summary summary, Content content) => content.Sections.Any(s => s.Range.Kind == KeyKind.Transactional)
+        ? new VersionHold(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
+        : null;
+
+    private async Task<TransferMeter> CreateMeterAsync(Content content, CancellationToken cancellation)
+    {
+        var sizes = new Dictionary<ulong, long>();
+        foreach (var section in content.Sections)
+        {
+            foreach (var region in await cluster.ListRegionsAsync(section.Range, cancellation))
+                sizes[region.Region.Id] = (long)(region.Statistics?.ApproximateSize ?? 0);
+        }
+
+        var rate = options.BytesPerSecond
+            ?? BackupOptions.DefaultBytesPerSecondPerStore * (await cluster.Admin.ListStoresAsync(cancellation)).Count;
+        return new TransferMeter(options.Progress, "back up", sizes.Values.Sum(), rate);
+    }
+
+    /// <summary>Writes the rows from the beginning of a range to the end of its first region.</summary>
+    /// <returns>Null if the store has lost its snapshot. The files that were written until then are deleted at the end.</returns>
+    private async Task<List<Part>?> TryCopyRegionAsync(RowRange range, ulong timestamp, TransferMeter meter, CancellationToken cancellation)
+    {
+        var template = new ExportRowsRequest { Version = timestamp, PageBytes = (uint)meter.BatchBytes };
+        var reader = new RowReader(cluster, range, template, isForBackup: true);
+        var rows = _buffers.TryDequeue(out var used) ? used : new ArrayBufferWriter<byte>();
+        var (parts, ofFile, ofRegion) = (new List<Part>(), default(RowSum), default(RowSum));
+        ExportRowsResponse page;
+        do
+        {
+            page = await reader.ReadAsync(cancellation);
+            if (page.SnapshotLost)
+            {
+                meter.Add(-ofRegion.Keys, -ofRegion.Bytes);
+                return null;
+            }
+
+            if (page.ErasedAt > timestamp)
+                throw new ErasedException(range);
+            rows.Write(page.Rows.Span);
+            (ofFile, ofRegion) = (ofFile + RowSum.Of(page), ofRegion + RowSum.Of(page));
+            await meter.AddAndPaceAsync((long)page.RowCount, (long)page.RowBytes, cancellation);
+            if (page.HasMore && rows.WrittenCount < BackupFiles.FileBytes)
+                continue;
+            var file = rows.WrittenCount == 0 ? null : await files.WriteRowsAsync(rows.WrittenMemory, ofFile, cancellation);
+            parts.Add(new Part(parts.LastOrDefault()?.End ?? range.Start, page.EndKey, file));
+            rows.ResetWrittenCount();
+            ofFile = default;
+        }
+        while (page.HasMore);
+        _buffers.Enqueue(rows);
+        return parts;
+    }
+}

@@ -1,0 +1,83 @@
+using Google.Protobuf;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Backup.Jobs;
+
+/// <summary>Decides what a new backup contains.</summary>
+internal static class BackupPlan
+{
+    private const string DefaultKeyspace = "DEFAULT";
+
+    /// <summary>Returns a manifest without any rows.</summary>
+    /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
+    public static async Task<(Summary Summary, Content Content)> CreateAsync(
+        BulkClient cluster, BackupOptions options, CancellationToken cancellation)
+    {
+        RowRange.Check(options.Start, options.End);
+        // The timestamp comes first, so that all keyspaces and kinds of keys that exist at that time are found.
+        var timestamp = await cluster.TimestampAsync(cancellation);
+        await cluster.Connection.LearnKeyKindAsync(cluster.Start("asking for the kind of keys", cancellation));
+        var hasKeyspaces = cluster.ApiVersion == APIVersion.V2;
+        var only = options.Keyspace ?? (hasKeyspaces && HasRange(options) ? DefaultKeyspace : null);
+        var keyspaces = (hasKeyspaces ? await cluster.Admin.ListKeyspacesAsync(cancellation) : [])
+            .Where(k => only is null || k.Name == only).Select(k => new SavedKeyspace(k.Id, k.Name, k.State)).ToList();
+        if (only is not null && keyspaces.Count == 0)
+            throw new InvalidRequestException($"the cluster has no keyspace named {only}");
+
+        var ranges = !hasKeyspaces ? WithoutKeyspaces(cluster, options)
+            : keyspaces.SelectMany(k => RangesOf(cluster, k, options))
+                .Concat(only is null ? OutsideOfKeyspaces(cluster, keyspaces[^1]) : []);
+        var settings = await cluster.Admin.GetSettingsAsync(cancellationToken: cancellation);
+        var rules = await cluster.Admin.ListPlacementRulesAsync(cancellation);
+        return (
+            new Summary(cluster.Admin.ClusterId, (TikvApiVersion)cluster.ApiVersion, ScopeOf(only, options), timestamp),
+            new Content(
+                keyspaces, settings.Where(s => s.Value != s.InitialValue).ToDictionary(s => s.Name, s => s.Value),
+                [.. rules.Skip(1).Select(rule => rule.Status.Rule)],
+                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))]));
+    }
+
+    public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;
+
+    private static IEnumerable<RowRange> RangesOf(BulkClient cluster, SavedKeyspace keyspace, BackupOptions options) =>
+        new[] { KeyKind.Raw, KeyKind.Transactional }
+            .Select(kind => RowRange.Of(cluster.KeysOf(kind, keyspace.Id), keyspace.Name, options.Start, options.End));
+
+    private static IEnumerable<RowRange> WithoutKeyspaces(BulkClient cluster, BackupOptions options)
+    {
+        var kind = cluster.ApiVersion == APIVersion.V1Ttl ? KeyKind.Raw : cluster.Connection.KeyKind;
+        var range = RowRange.Of(cluster.KeysOf(kind), keyspace: null, options.Start, options.End);
+        return kind switch
+        {
+            KeyKind.Unknown => [],
+            _ when !range.IsOf(options.Kinds) => throw new InvalidRequestException($"the cluster has only {range}"),
+            KeyKind.Raw => [range, range with { ColumnFamily = "lock" }, range with { ColumnFamily = "write" }],
+            _ => [range],
+        };
+    }
+
+    /// <summary>Returns the keys of transactional clients of API V1, and those with the id of a keyspace that was never created.</summary>
+    private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, SavedKeyspace last)
+    {
+        RowRange[] ranges =
+        [
+            Outside(KeyKind.Transactional, "", "r"),
+            Outside(KeyKind.Raw, "r", "s") with { Start = cluster.KeysOf(KeyKind.Raw, last.Id).ToRequestEnd([]) },
+            Outside(KeyKind.Transactional, "s", "x"),
+            Outside(KeyKind.Transactional, "x", "y") with { Start = cluster.KeysOf(KeyKind.Transactional, last.Id).ToRequestEnd([]) },
+            Outside(KeyKind.Transactional, "y", ""),
+        ];
+        return ranges.Where(range => range.Start != range.End);
+
+        static RowRange Outside(KeyKind kind, string start, string end) =>
+            new(kind, Keyspace: null, ByteString.Empty, ByteString.CopyFromUtf8(start), ByteString.CopyFromUtf8(end));
+    }
+
+    private static string ScopeOf(string? keyspace, BackupOptions options) =>
+        options.Kinds switch { KeyKinds.Raw => "raw keys of ", KeyKinds.Transactional => "transactional keys of ", _ => "" }
+        + (HasRange(options) ? "a range of " : "") + (keyspace is null ? "the cluster" : $"keyspace {keyspace}");
+}

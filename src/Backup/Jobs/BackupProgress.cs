@@ -1,0 +1,47 @@
+using System.Diagnostics;
+using TiKvActors.Backup.Format;
+using TiKvActors.Routing;
+
+namespace TiKvActors.Backup.Jobs;
+
+/// <summary>Collects the parts of a running backup, and saves them from time to time so that it can be resumed. Thread-safe.</summary>
+internal sealed class BackupProgress(BackupFiles files, Summary summary, Content content)
+{
+    /// <summary>The progress grows with the backup. Saving it takes at most one part in this many of the time.</summary>
+    private const int PauseToSaveRatio = 20;
+
+    private readonly Lock _gate = new();
+    private readonly Dictionary<RowRange, List<Part>> _parts = content.Sections.ToDictionary(s => s.Range, s => s.Parts.ToList());
+    private readonly Stopwatch _watch = Stopwatch.StartNew();
+    private TimeSpan _nextSave;
+
+    public async Task AddAsync(Section section, IEnumerable<Part> parts, CancellationToken cancellation)
+    {
+        var began = _watch.Elapsed;
+        lock (_gate)
+        {
+            _parts[section.Range].AddRange(parts);
+            if (began < _nextSave)
+                return;
+            _nextSave = TimeSpan.MaxValue;
+        }
+
+        var saved = Snapshot();
+        await files.WriteProgressAsync(saved.Summary, saved.Content, cancellation);
+        lock (_gate)
+            _nextSave = began + (PauseToSaveRatio * (_watch.Elapsed - began));
+    }
+
+    public (Summary Summary, Content Content) Snapshot()
+    {
+        lock (_gate)
+        {
+            var sections = content.Sections
+                .Select(s => s with { Parts = [.. _parts[s.Range].OrderBy(p => p.Start, ByteStringOrder.Instance)] });
+            var current = content with { Sections = [.. sections] };
+            var all = current.AllFiles().ToList();
+            var (keys, bytes, stored) = (all.Sum(f => f.Rows.Keys), all.Sum(f => f.Rows.Bytes), all.Sum(f => f.StoredBytes));
+            return (summary with { Keys = keys, Bytes = bytes, StoredBytes = stored }, current);
+        }
+    }
+}

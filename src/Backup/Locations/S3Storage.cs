@@ -1,0 +1,176 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Runtime.InteropServices;
+using System.Web;
+using Amazon;
+using Amazon.Runtime;
+using Amazon.S3;
+using Amazon.S3.Model;
+using InvalidRequestException = TiKvActors.Client.InvalidRequestException;
+
+namespace TiKvActors.Backup.Locations;
+
+/// <summary>
+/// A location in S3, or in a server with its API. The SDK finds the credentials. Calls are repeated here instead of in the SDK, whose
+/// retries and time limit don't cover the body of a response.
+/// </summary>
+internal sealed class S3Storage : IBackupStorage
+{
+    private const int Attempts = 8;
+
+    private readonly AmazonS3Client _s3;
+    private readonly string _bucket;
+    private readonly string _prefix;
+
+    /// <param name="url">s3://BUCKET/PREFIX?endpoint=URL&amp;region=NAME</param>
+    /// <exception cref="InvalidRequestException">The URL is malformed. The message doesn't quote it, in case it has a secret.</exception>
+    public S3Storage(string url, AWSCredentials? credentials = null)
+    {
+        if (!Uri.TryCreate(url, UriKind.Absolute, out var uri) || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
+            || HttpUtility.ParseQueryString(uri.Query) is var query && query.AllKeys.Any(name => name is not ("endpoint" or "region")))
+        {
+            throw new InvalidRequestException(
+                "an S3 location is s3://BUCKET/PREFIX, with at most the parameters endpoint=URL and region=NAME. "
+                    + "Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or the machine's role");
+        }
+
+        _bucket = uri.Host;
+        _prefix = Uri.UnescapeDataString(uri.AbsolutePath).Trim('/') is { Length: > 0 } prefix ? prefix + "/" : "";
+        var config = Configure(query["endpoint"], query["region"]);
+        _s3 = credentials is null ? new AmazonS3Client(config) : new AmazonS3Client(credentials, config);
+    }
+
+    /// <summary>The time limit of one attempt to move a file, which has about 8 MiB.</summary>
+    public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(60);
+
+    /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
+    public TimeSpan FirstPause { get; init; } = TimeSpan.FromMilliseconds(200);
+
+    public string Describe(string path) => $"s3://{_bucket}/{_prefix}{path}".TrimEnd('/');
+
+    public Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation) =>
+        CallAsync("write", path, async attempt =>
+        {
+            var array = MemoryMarshal.TryGetArray(bytes, out var segment) ? segment : bytes.ToArray();
+            var request = new PutObjectRequest
+            {
+                BucketName = _bucket,
+                Key = _prefix + path,
+                InputStream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false),
+                UseChunkEncoding = false,
+                IfNoneMatch = overwrite ? null : "*",
+            };
+            try
+            {
+                await _s3.PutObjectAsync(request, attempt);
+                return true;
+            }
+            catch (AmazonS3Exception e) when (e.StatusCode == HttpStatusCode.PreconditionFailed)
+            {
+                return false;
+            }
+        }, cancellation);
+
+    public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) => CallAsync("read", path, async attempt =>
+    {
+        try
+        {
+            using var response = await _s3.GetObjectAsync(_bucket, _prefix + path, attempt);
+            var bytes = new MemoryStream((int)Math.Clamp(response.ContentLength, 0, Array.MaxLength));
+            await response.ResponseStream.CopyToAsync(bytes, attempt);
+            return bytes.Length == bytes.Capacity ? bytes.GetBuffer() : bytes.ToArray();
+        }
+        catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+        {
+            return null;
+        }
+    }, cancellation);
+
+    public async Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) =>
+        [.. (await ListAsync("", cancellation)).SelectMany(page => page.CommonPrefixes ?? []).Select(key => key[_prefix.Length..^1])];
+
+    public async Task<IReadOnlyDictionary<string, long>> ListFilesAsync(string folder, CancellationToken cancellation) =>
+        (await ListAsync(folder + "/", cancellation)).SelectMany(page => page.S3Objects ?? []).Where(file => !file.Key.EndsWith('/'))
+            .ToDictionary(file => file.Key[(_prefix.Length + folder.Length + 1)..], file => file.Size ?? 0);
+
+    public Task DeleteAsync(string path, CancellationToken cancellation) =>
+        CallAsync("delete", path, attempt => _s3.DeleteObjectAsync(_bucket, _prefix + path, attempt), cancellation);
+
+    public void Dispose() => _s3.Dispose();
+
+    private static AmazonS3Config Configure(string? endpoint, string? region)
+    {
+        // The signature covers the SHA-256 of each upload, and the manifest has that of each file. Many servers know no other checksum.
+        var config = new AmazonS3Config
+        {
+            MaxErrorRetry = 0,
+            RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
+            ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
+        };
+        if (region?.All(c => char.IsAsciiLetterOrDigit(c) || c == '-') == false || region == "")
+            throw new InvalidRequestException("the region of an S3 location is a name such as eu-central-1");
+        if ((endpoint ?? config.ServiceURL) is not { } server)
+        {
+            config.RegionEndpoint =
+                region is null ? config.RegionEndpoint ?? RegionEndpoint.USEast1 : RegionEndpoint.GetBySystemName(region);
+            return config;
+        }
+
+        if (!Uri.TryCreate(server, UriKind.Absolute, out var uri) || uri is not { Scheme: "http" or "https", UserInfo: "", Query: "" })
+            throw new InvalidRequestException("the endpoint of an S3 location is http://HOST:PORT or https://HOST:PORT");
+        (config.ServiceURL, config.ForcePathStyle) = (server, true);
+        config.AuthenticationRegion = region ?? Environment.GetEnvironmentVariable("AWS_REGION") ?? RegionEndpoint.USEast1.SystemName;
+        return config;
+    }
+
+    private async Task<List<ListObjectsV2Response>> ListAsync(string folder, CancellationToken cancellation)
+    {
+        var request = new ListObjectsV2Request { BucketName = _bucket, Prefix = _prefix + folder, Delimiter = "/" };
+        var pages = new List<ListObjectsV2Response>();
+        do
+        {
+            pages.Add(await CallAsync("list", folder, attempt => _s3.ListObjectsV2Async(request, attempt), cancellation));
+            request.ContinuationToken = pages[^1].NextContinuationToken;
+        }
+        while (pages[^1].IsTruncated == true);
+        return pages;
+    }
+
+    private async Task<T> CallAsync<T>(string verb, string path, Func<CancellationToken, Task<T>> call, CancellationToken cancellation)
+    {
+        for (var failures = 0; ; failures++)
+        {
+            using var attempt = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+            attempt.CancelAfter(AttemptTimeout);
+            try
+            {
+                return await call(attempt.Token);
+            }
+            catch (Exception e) when (e is AmazonServiceException or AmazonClientException || MayPass(e))
+            {
+                cancellation.ThrowIfCancellationRequested();
+                // The cause is left out, because a server's response may repeat the signed request.
+                if (!MayPass(e) || failures + 1 == Attempts)
+                    throw new BackupException($"cannot {verb} {Describe(path)}: {Explain(e)}");
+            }
+
+            await Task.Delay(FirstPause * (1 << failures), cancellation);
+        }
+    }
+
+    private static bool MayPass(Exception failure) => failure switch
+    {
+        AmazonServiceException e => (int)e.StatusCode is 0 or 200 or 408 or 409 or 429 or (>= 500 and not (501 or 507))
+            || e.ErrorCode == "RequestTimeout",
+        _ => failure is HttpRequestException or IOException or SocketException or TimeoutException or OperationCanceledException,
+    };
+
+    private string Explain(Exception failure) => failure switch
+    {
+        OperationCanceledException => $"no answer within {AttemptTimeout.TotalSeconds:0.#} s",
+        AmazonServiceException { StatusCode: > 0 } e => $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message}",
+        _ when failure.Message.Contains("credentials", StringComparison.OrdinalIgnoreCase) =>
+            "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
+        _ => failure.Message,
+    };
+}

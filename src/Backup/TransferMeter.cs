@@ -1,0 +1,40 @@
+using System.Diagnostics;
+
+namespace TiKvActors.Backup;
+
+/// <summary>Counts and reports the progress of one step, and limits its rate. Thread-safe.</summary>
+/// <param name="bytesPerSecond">0 for no limit.</param>
+internal sealed class TransferMeter(IProgress<TransferProgress>? progress, string step, long totalBytes, long bytesPerSecond = 0)
+{
+    private const int MaxBatchBytes = 1 << 20;
+
+    private readonly Lock _gate = new();
+    private readonly Stopwatch _watch = Stopwatch.StartNew();
+    private TimeSpan _nextTurn;
+    private long _keys;
+    private long _bytes;
+
+    /// <summary>The size of one request or response. At a low rate it is small, so that other requests wait only briefly.</summary>
+    public int BatchBytes { get; } = bytesPerSecond == 0 ? MaxBatchBytes : (int)Math.Clamp(bytesPerSecond / 64, 1 << 10, MaxBatchBytes);
+
+    public void Add(long keys, long bytes)
+    {
+        lock (_gate)
+            progress?.Report(new TransferProgress(step, _keys += keys, _bytes += bytes, totalBytes));
+    }
+
+    /// <summary>Adds to the progress, and waits as long as the rate demands. Time that was not used is not saved for later.</summary>
+    public Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation)
+    {
+        Add(keys, bytes);
+        if (bytesPerSecond == 0)
+            return Task.CompletedTask;
+        lock (_gate)
+        {
+            var now = _watch.Elapsed;
+            var turn = _nextTurn > now ? _nextTurn : now;
+            _nextTurn = turn + TimeSpan.FromSeconds((double)bytes / bytesPerSecond);
+            return Task.Delay(turn - now, cancellation);
+        }
+    }
+}

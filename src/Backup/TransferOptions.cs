@@ -1,0 +1,105 @@
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup;
+
+/// <summary>Selects raw keys, transactional keys, or both.</summary>
+[Flags]
+public enum KeyKinds
+{
+    /// <summary>The keys of <see cref="ITikvClient.Raw"/>.</summary>
+    Raw = 1,
+
+    /// <summary>The keys of <see cref="ITikvClient.Transactions"/>.</summary>
+    Transactional = 2,
+
+    /// <summary>Both kinds.</summary>
+    All = Raw | Transactional,
+}
+
+/// <summary>How far one step of a backup, restore or bulk load has come.</summary>
+/// <param name="Step">What is being done, in a word or two.</param>
+/// <param name="Keys">The keys that this call has processed in the step.</param>
+/// <param name="Bytes">The size of the keys and values that are done, including those from before an interruption.</param>
+/// <param name="TotalBytes">The size at the end of the step, which may be an estimate; 0 if it is unknown.</param>
+public readonly record struct TransferProgress(string Step, long Keys, long Bytes, long TotalBytes);
+
+/// <summary>The options that backups, restores and bulk loads share.</summary>
+public abstract record TransferOptions
+{
+    /// <summary>
+    /// Limits the size of the keys and values that are moved in a second; 0 for no limit. By default, a backup reads
+    /// <see cref="BackupOptions.DefaultBytesPerSecondPerStore"/> for each store, and nothing else is limited.
+    /// </summary>
+    /// <exception cref="ArgumentOutOfRangeException">The value is neither 0 nor at least 1024.</exception>
+    public long? BytesPerSecond
+    {
+        get;
+        init => field = value is null or 0 or >= 1024 ? value : throw new ArgumentOutOfRangeException(nameof(value), "below 1024");
+    }
+
+    /// <summary>Receives the progress, on threads of the pool, one call at a time.</summary>
+    public IProgress<TransferProgress>? Progress { get; init; }
+
+    /// <summary>Receives sentences for the user, for example that an interrupted backup is resumed.</summary>
+    public Action<string>? OnNotice { get; init; }
+}
+
+/// <summary>The options of <see cref="BackupApi.CreateAsync"/>. By default, it backs up the whole cluster.</summary>
+public sealed record BackupOptions : TransferOptions
+{
+    /// <summary>The default of <see cref="TransferOptions.BytesPerSecond"/>, for each store of the cluster.</summary>
+    public const long DefaultBytesPerSecondPerStore = 8 << 20;
+
+    /// <summary>1 to 100 letters, digits, hyphens, underscores and dots. By default, the time in UTC.</summary>
+    public string? Name { get; init; }
+
+    /// <summary>The name of the only keyspace to back up. By default, all of them; or DEFAULT if there is a range.</summary>
+    public string? Keyspace { get; init; }
+
+    /// <summary>The kinds of keys to back up.</summary>
+    public KeyKinds Kinds { get; init; } = KeyKinds.All;
+
+    /// <summary>The first key to back up. Empty: no limit.</summary>
+    public TikvBytes Start { get; init; }
+
+    /// <summary>The exclusive end of the keys to back up. Empty: no limit.</summary>
+    public TikvBytes End { get; init; }
+
+    /// <summary>Encrypts the backup. It cannot be restored without this key.</summary>
+    public BackupKey? Key { get; init; }
+}
+
+/// <summary>Selects a part of a backup, and its place in a cluster. By default, all of it, in the keyspaces of the same names.</summary>
+public sealed record RestoreOptions : TransferOptions
+{
+    /// <summary>The name of the backup. By default, the newest complete one.</summary>
+    public string? Name { get; init; }
+
+    /// <summary>The name of the only keyspace to take from the backup.</summary>
+    public string? Keyspace { get; init; }
+
+    /// <summary>The name that the keyspace has in the cluster. Only one keyspace may be selected.</summary>
+    public string? IntoKeyspace { get; init; }
+
+    /// <summary>The kinds of keys to take from the backup.</summary>
+    public KeyKinds Kinds { get; init; } = KeyKinds.All;
+
+    /// <summary>The key with which the backup was encrypted.</summary>
+    public BackupKey? Key { get; init; }
+
+    /// <summary>Also restores PD's changed settings and the placement rules. They must suit the stores of the cluster.</summary>
+    public bool WithSettings { get; init; }
+}
+
+/// <summary>The options of <see cref="ImportApi.LoadAsync"/>.</summary>
+public sealed record BulkLoadOptions : TransferOptions
+{
+    /// <summary>Loads transactional keys instead of raw ones.</summary>
+    public bool Transactional { get; init; }
+
+    /// <summary>What <see cref="ImportInfo.Description"/> says about the load.</summary>
+    public string Description { get; init; } = "bulk load";
+
+    /// <summary>The folder in which the rows are sorted. It needs room for all of them. By default, the system's.</summary>
+    public string? TemporaryFolder { get; init; }
+}

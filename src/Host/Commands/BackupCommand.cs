@@ -1,0 +1,182 @@
+using System.CommandLine;
+using System.Diagnostics;
+using TiKvActors.Backup;
+using TiKvActors.Client;
+using TiKvActors.Host.Terminal;
+
+namespace TiKvActors.Host.Commands;
+
+/// <summary>The commands <c>tkv backup …</c> and <c>tkv restore</c>.</summary>
+internal sealed class BackupCommand
+{
+    private readonly CommonOptions _common = new();
+    private readonly KeyNotation _keys = new();
+    private readonly BackupFlags _flags = new();
+
+    private delegate Task Run(ParseResult parsed, BackupLocation location, TransferDisplay display, CancellationToken cancellation);
+
+    public Command CreateBackup() => WithCommonOptions(
+        new Command("backup", "Back up a cluster to a folder or to S3, and manage backups\n\nExample: ./tkv backup create ./backups")
+        {
+            Create(), List(), Show(), Verify(), Compare(), Delete(),
+        });
+
+    public Command CreateRestore()
+    {
+        var settings = new Option<bool>("--with-settings") { Description = "Also restore PD's changed settings and the placement rules" };
+        var command = new Command(
+            "restore",
+            "Restore a backup into empty keyspaces or ranges\n\n"
+                + "Missing keyspaces are created. The ranges refuse requests until all keys are written and verified. "
+                + "After an interruption, the same command resumes; './tkv ctl import abort' undoes it.\n\n"
+                + "Example: ./tkv restore ./backups --keyspace shop --into shop-copy")
+        {
+            _flags.Location, _flags.Name, _flags.Keyspace, _flags.Into, _flags.Only, settings, _flags.Rate,
+            _flags.KeyFile, _flags.KeyVariable,
+        };
+        return WithAction(WithCommonOptions(command), async (parsed, location, display, cancellation) =>
+        {
+            var options = _flags.ReadRestoreOptions(parsed, display) with { WithSettings = parsed.GetValue(settings) };
+            await using var client = await _common.ConnectAsync(parsed, cancellation);
+            var watch = Stopwatch.StartNew();
+            var (backup, sections) = await client.Backups.RestoreAsync(location, options, cancellation);
+            display.Notice(
+                $"restored and verified {BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}");
+            Printer(parsed).Sections(backup, sections);
+            if (!options.WithSettings && backup.Settings.Count + backup.PlacementRules.Count > 0)
+                display.Notice("the backup's settings and placement rules were left out (--with-settings); './tkv backup show' lists them");
+        });
+    }
+
+    private Command Create()
+    {
+        var name =
+            new Argument<string?>("NAME") { Description = "Name of the backup (default: the time)", Arity = ArgumentArity.ZeroOrOne };
+        var start = new Option<string?>("--start") { Description = "Only keys from this one on, in one keyspace", HelpName = "KEY" };
+        var end = new Option<string?>("--end") { Description = "Only keys below this one, in one keyspace", HelpName = "KEY" };
+        var command = new Command(
+            "create",
+            "Back up the cluster, a keyspace or a range\n\n"
+                + "Transactional keys are read at one timestamp; raw keys are consistent within each region only. "
+                + "The name of an unfinished backup resumes it.\n\n"
+                + "Example: ./tkv backup create s3://backups/shop --keyspace shop")
+        {
+            _flags.Location, name, _flags.Keyspace, start, end, _flags.Only, _flags.Rate, _flags.KeyFile, _flags.KeyVariable,
+        };
+        return WithAction(command, async (parsed, location, display, cancellation) =>
+        {
+            var options = new BackupOptions
+            {
+                Name = parsed.GetValue(name) ?? BackupApi.NameAt(DateTimeOffset.UtcNow),
+                Keyspace = parsed.GetValue(_flags.Keyspace),
+                Start = _keys.Parse(parsed, start.Name, parsed.GetValue(start) ?? ""),
+                End = _keys.Parse(parsed, end.Name, parsed.GetValue(end) ?? ""),
+                Kinds = _flags.ReadKinds(parsed),
+                Key = _flags.ReadKey(parsed),
+                BytesPerSecond = _flags.ReadRate(parsed),
+                Progress = display,
+                OnNotice = display.Notice,
+            };
+            await using var client = await _common.ConnectAsync(parsed, cancellation);
+            var watch = Stopwatch.StartNew();
+            try
+            {
+                var backup = await client.Backups.CreateAsync(location, options, cancellation);
+                display.Notice($"backed up {BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}");
+                Printer(parsed).Show(backup);
+            }
+            catch (Exception e) when (e is TikvException or OperationCanceledException && display.HasBegun)
+            {
+                display.Notice($"to resume the backup, repeat the command with the name {options.Name} after the location");
+                throw;
+            }
+        });
+    }
+
+    private Command List() => WithAction(
+        new Command("list", "List the backups in a location, oldest first\n\nExample: ./tkv backup list ./backups") { _flags.Location },
+        async (parsed, location, display, cancellation) =>
+        {
+            if (await location.ListAsync(cancellation) is { Count: > 0 } backups)
+                Printer(parsed).List(backups);
+            else
+                display.Notice($"{location} has no backups");
+        });
+
+    private Command Show() => WithAction(
+        new Command("show", "Describe a backup, with its keyspaces and checksums\n\nExample: ./tkv backup show ./backups")
+        {
+            _flags.Location, _flags.Name, _flags.KeyFile, _flags.KeyVariable,
+        },
+        async (parsed, location, _, cancellation) =>
+            Printer(parsed).Show(await location.GetAsync(parsed.GetValue(_flags.Name), _flags.ReadKey(parsed), cancellation)));
+
+    private Command Verify() => WithAction(
+        new Command("verify", "Read and check every file of a backup; needs no cluster\n\nExample: ./tkv backup verify ./backups")
+        {
+            _flags.Location, _flags.Name, _flags.KeyFile, _flags.KeyVariable,
+        },
+        async (parsed, location, display, cancellation) =>
+        {
+            var watch = Stopwatch.StartNew();
+            var backup = await location.VerifyAsync(parsed.GetValue(_flags.Name), _flags.ReadKey(parsed), display, cancellation);
+            display.Notice($"backup {backup.Name} is intact: checked {BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}");
+            Printer(parsed).Sections(backup, backup.Sections);
+        });
+
+    private Command Compare() => WithAction(
+        new Command(
+            "compare",
+            "Compare the checksums of a backup and of the cluster; exit status 1 if they differ\n\nExample: ./tkv backup compare ./backups")
+        {
+            _flags.Location, _flags.Name, _flags.Keyspace, _flags.Into, _flags.Only, _flags.Rate, _flags.KeyFile, _flags.KeyVariable,
+        },
+        async (parsed, location, display, cancellation) =>
+        {
+            var options = _flags.ReadRestoreOptions(parsed, display);
+            await using var client = await _common.ConnectAsync(parsed, cancellation);
+            var comparisons = await client.Backups.CompareAsync(location, options, cancellation);
+            display.Dispose();
+            Printer(parsed).Comparisons(comparisons);
+            if (!comparisons.All(comparison => comparison.IsEqual))
+                throw new CommandException(ExitCode.Failed, "the cluster's keys differ from those in the backup");
+        });
+
+    private Command Delete()
+    {
+        var name = new Argument<string>("NAME") { Description = "Name of the backup" };
+        return WithAction(
+            new Command("delete", "Delete a backup\n\nExample: ./tkv backup delete ./backups before-upgrade") { _flags.Location, name },
+            async (parsed, location, display, cancellation) => display.Notice(
+                await location.DeleteAsync(parsed.GetRequiredValue(name), cancellation)
+                    ? $"deleted backup {parsed.GetValue(name)}"
+                    : throw new CommandException(ExitCode.NotFound, $"{location} has no backup {parsed.GetValue(name)}")));
+    }
+
+    private BackupPrinter Printer(ParseResult parsed) => new(_common.Output(parsed), key => _keys.Format(parsed, key.Span));
+
+    private Command WithCommonOptions(Command command)
+    {
+        _common.AddTo(command);
+        _keys.AddTo(command);
+        return command;
+    }
+
+    private Command WithAction(Command command, Run run)
+    {
+        // The parser takes an unknown option for the next argument, which would then name a folder or a backup.
+        command.Validators.Add(result =>
+        {
+            if (result.Tokens.FirstOrDefault(token => token.Value.StartsWith('-')) is { } unknown)
+                result.AddError($"unknown option {unknown.Value}");
+        });
+        command.SetAction(async (parsed, cancellation) =>
+        {
+            using var location = _flags.OpenLocation(parsed);
+            using var display = new TransferDisplay(parsed.InvocationConfiguration.Error);
+            await run(parsed, location, display, cancellation);
+            return ExitCode.Done;
+        });
+        return command;
+    }
+}

@@ -1,0 +1,98 @@
+using System.CommandLine;
+using System.Globalization;
+using System.Text.RegularExpressions;
+using TiKvActors.Backup;
+using TiKvActors.Host.Terminal;
+
+namespace TiKvActors.Host.Commands;
+
+/// <summary>The arguments and options that the commands for backups share. Each command adds those that it takes.</summary>
+internal sealed partial class BackupFlags
+{
+    public Argument<string> Location { get; } = new("LOCATION")
+    {
+        Description = "Where the backups are: a folder, or s3://BUCKET/PREFIX[?endpoint=URL&region=NAME]",
+    };
+
+    public Argument<string?> Name { get; } = new("NAME")
+    {
+        Description = "Name of the backup (default: the newest complete one)",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+
+    public Option<string?> KeyFile { get; } = new("--encryption-key-file")
+    {
+        Description = "File with the backup's encryption key: 64 hexadecimal digits",
+        HelpName = "FILE",
+    };
+
+    public Option<string?> KeyVariable { get; } = new("--encryption-key-env")
+    {
+        Description = "Environment variable with that key",
+        HelpName = "VARIABLE",
+    };
+
+    public Option<string?> Rate { get; } = new("--rate")
+    {
+        Description = "Size of the keys and values to move in a second, such as 50MiB, or 'unlimited' "
+            + $"(default: {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store when backing up, otherwise unlimited)",
+        HelpName = "SIZE",
+    };
+
+    public Option<string?> Keyspace { get; } = new("--keyspace") { Description = "Only this keyspace (default: all)", HelpName = "NAME" };
+
+    public Option<string?> Into { get; } = new("--into")
+    {
+        Description = "Name of the keyspace in the cluster (default: its name in the backup)",
+        HelpName = "KEYSPACE",
+    };
+
+    public Option<string?> Only { get; } =
+        new Option<string?>("--only") { Description = "Only raw keys, or only transactional keys" }.AcceptOnlyFromAmong("raw", "txn");
+
+    public BackupLocation OpenLocation(ParseResult parsed) => BackupLocation.Open(parsed.GetRequiredValue(Location));
+
+    public BackupKey? ReadKey(ParseResult parsed) => (parsed.GetValue(KeyFile), parsed.GetValue(KeyVariable)) switch
+    {
+        (null, null) => null,
+        ({ } file, null) => BackupKey.FromFile(file),
+        (null, { } variable) => BackupKey.FromEnvironment(variable),
+        _ => throw new CommandException(ExitCode.BadUsage, $"give only one of {KeyFile.Name} and {KeyVariable.Name}"),
+    };
+
+    /// <returns>Bytes a second; 0 for no limit; null for the default.</returns>
+    public long? ReadRate(ParseResult parsed) => parsed.GetValue(Rate) switch
+    {
+        null => null,
+        "unlimited" => 0,
+        var text when BytesOf(text) is >= 1024 and var bytes => bytes,
+        var text => throw new CommandException(ExitCode.BadUsage, $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"),
+    };
+
+    public KeyKinds ReadKinds(ParseResult parsed) =>
+        parsed.GetValue(Only) switch { "raw" => KeyKinds.Raw, "txn" => KeyKinds.Transactional, _ => KeyKinds.All };
+
+    public RestoreOptions ReadRestoreOptions(ParseResult parsed, TransferDisplay display) => new()
+    {
+        Name = parsed.GetValue(Name),
+        Keyspace = parsed.GetValue(Keyspace),
+        IntoKeyspace = parsed.GetValue(Into),
+        Kinds = ReadKinds(parsed),
+        Key = ReadKey(parsed),
+        BytesPerSecond = ReadRate(parsed),
+        Progress = display,
+        OnNotice = display.Notice,
+    };
+
+    private static long? BytesOf(string text)
+    {
+        if (Size().Match(text) is not { Success: true, Groups: var parts })
+            return null;
+        var power = "KMG".IndexOf(parts["unit"].Value, StringComparison.OrdinalIgnoreCase) + 1;
+        var unit = Math.Pow(parts["binary"].Success ? 1024 : 1000, power);
+        return (long)(double.Parse(parts["count"].Value, CultureInfo.InvariantCulture) * unit);
+    }
+
+    [GeneratedRegex(@"\A(?<count>[0-9]{1,7}(\.[0-9]+)?) ?(?<unit>[KMG])(?<binary>i)?B(/s)?\z", RegexOptions.IgnoreCase)]
+    private static partial Regex Size();
+}
