@@ -72,6 +72,23 @@ public class SimulationTests
         Assert.True(coverage["splits by size"] > 10, $"{coverage}");
     }
 
+    /// <summary>This profile, too, is used only by name.</summary>
+    [Fact]
+    public void Simulation_of_imports_finds_no_violation()
+    {
+        var level = SimLevel.Of("merges");
+        var coverage = new Coverage();
+        for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
+        {
+            var result = level.Run(seed, "merges-imports", level.DefaultSteps, null);
+            coverage.Add(result.Coverage);
+            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+        }
+
+        string[] probes = [.. Stores.ImportRun.Probes, "merges: applied by a replica", "snapshots: pulled", "hibernation: of a leader"];
+        Assert.DoesNotContain(probes, probe => coverage[probe] == 0);
+    }
+
     /// <summary>The seeds that once failed are in regressions.txt, each with the bug that it found.</summary>
     [Fact]
     public void Simulation_of_seeds_that_failed_before_finds_no_violation()

@@ -48,6 +48,7 @@ internal sealed record DataState
         var hash = 0xcbf29ce484222325ul;
         hash = Mix(Mix(Mix(hash, region.Id), region.RegionEpoch.Version), region.RegionEpoch.ConfVer);
         hash = Mix(Mix(hash, region.StartKey.Span), region.EndKey.Span);
+        hash = Mix(Mix(hash, region.ImportId), region.IsImporting ? 1ul : 0);
         foreach (var family in ColumnFamilies.OfData)
         {
             hash = Mix(hash, (ulong)family);

@@ -97,6 +97,8 @@ internal sealed class StoreCluster
         // Don't collect garbage in mode V1: there, the column families of transactions also contain raw rows (see KeySpace).
         if (profile.TransactionPairs > 0 && Mode == APIVersion.V2)
             new GarbageRun(this).Start();
+        Imports = profile.HasImports ? new ImportRun(this) : null;
+        Imports?.Start();
     }
 
     public World World { get; }
@@ -115,6 +117,7 @@ internal sealed class StoreCluster
     public StoreHistory History { get; }
     public Region FirstRegion { get; }
     public KeySpace Keys { get; }
+    public ImportRun? Imports { get; }
     public Dictionary<ulong, PeerConfig> PeerConfigs { get; } = [];
     public List<SimStore> Stores { get; } = [];
     public IReadOnlyList<StoreClient> Clients { get; }

@@ -384,7 +384,7 @@ internal sealed class StoreNemesis
         if (_cluster.LeaderOf(regionId) is not { } leader)
             return;
         var region = leader.Shell.Peer!.Region;
-        var keys = Enumerable.Range(0, _cluster.Keys.Count).Select(k => _cluster.Keys.Region[k])
+        var keys = _cluster.Keys.Region.Concat(_cluster.Imports?.SplitKeys ?? [])
             .Where(k => KeyRanges.Contains(region, k) && !k.Equals(region.StartKey)).ToList();
         if (keys.Count == 0)
             return;

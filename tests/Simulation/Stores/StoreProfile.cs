@@ -40,6 +40,9 @@ internal sealed record StoreProfile
     /// <summary>Regions with more data than this split automatically; 0 turns that off.</summary>
     public int SplitBytes { get; init; }
 
+    /// <summary>Whether the run has an <see cref="ImportRun"/>.</summary>
+    public bool HasImports { get; init; }
+
     public static readonly IReadOnlyList<StoreProfile> All =
     [
         new() { Name = "stores" },
@@ -110,6 +113,7 @@ internal sealed record StoreProfile
             MembershipWeight = 0.5,
             ThinkTime = 0.2
         },
+        new() { Name = "merges-imports", NeedsName = true, HasImports = true, MergeWeight = 8, FaultInterval = 0.6, ThinkTime = 4 },
     ];
 
     /// <summary>

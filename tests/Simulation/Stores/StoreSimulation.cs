@@ -72,6 +72,7 @@ internal sealed class StoreSimulation
             _cluster.Clients[key % _cluster.Clients.Count].Audit.Enqueue(key);
         RunUntil("every key can be read", () => _cluster.Clients.All(c => c.IsIdle));
         RunUntil("every client with transactions reads everything once more", () => _cluster.TransactionClients.All(c => c.IsDone));
+        RunUntil("the last import ends", () => _cluster.Imports?.IsDone != false);
         RunUntil("all replicas agree", AllAgree);
         RunUntil("no peer is left that is no member", OnlyMembersAreLeft);
         LoseStoreInSleep();
@@ -106,6 +107,7 @@ internal sealed class StoreSimulation
     private void Conclude()
     {
         _world.Coverage.Count($"regions at the end: {_cluster.Leaders().Count}");
+        _cluster.Imports?.CheckSnapshots();
         if (_cluster.History.Check() is { } failure)
             throw new ViolationException(failure);
         if (IsolationChecker.Check(_cluster.Transactions) is not { } finding)
