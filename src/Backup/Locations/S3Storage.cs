@@ -161,14 +161,16 @@ internal sealed class S3Storage : IBackupStorage
     private static bool MayPass(Exception failure) => failure switch
     {
         AmazonServiceException e => (int)e.StatusCode is 0 or 200 or 408 or 409 or 429 or (>= 500 and not (501 or 507))
-            || e.ErrorCode == "RequestTimeout",
+            // The SDK says NotFound if the body is cut short, which would tell whether the file or the bucket is missing.
+            || e.ErrorCode is "RequestTimeout" or "NotFound",
         _ => failure is HttpRequestException or IOException or SocketException or TimeoutException or OperationCanceledException,
     };
 
     private string Explain(Exception failure) => failure switch
     {
         OperationCanceledException => $"no answer within {AttemptTimeout.TotalSeconds:0.#} s",
-        AmazonServiceException { StatusCode: > 0 } e => $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message}",
+        // The SDK appends a body that it cannot parse.
+        AmazonServiceException { StatusCode: > 0 } e => $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message.Split(" Response Body:")[0]}",
         _ when failure.Message.Contains("credentials", StringComparison.OrdinalIgnoreCase) =>
             "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
         _ => failure.Message,
