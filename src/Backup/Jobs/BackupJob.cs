@@ -37,6 +37,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         }
         catch (ErasedException)
         {
+            if (await files.FindManifestAsync(cancellation) is { IsComplete: true })
+                throw new BackupException($"another program has completed backup {files} meanwhile");
             await files.DeleteAsync(cancellation);
             await barrier!.DeleteAsync(cancellation);
             throw;
