@@ -32,6 +32,10 @@ internal sealed record RowRange(
 
     public bool IsOf(KeyKinds kinds) => kinds.HasFlag(Kind == KeyKind.Raw ? KeyKinds.Raw : KeyKinds.Transactional);
 
+    /// <summary>Returns the range in each column family that clients can write. Only raw keys without a keyspace have several.</summary>
+    public RowRange[] InAllFamilies() =>
+        Kind == KeyKind.Raw && Prefix.IsEmpty ? [this, this with { ColumnFamily = "lock" }, this with { ColumnFamily = "write" }] : [this];
+
     public bool Overlaps(RowRange other) => KeyRanges.Overlaps(Start, End, other.Start, other.End);
 
     /// <summary>Returns what is left after a first part with this end; null if nothing is.</summary>

@@ -47,7 +47,7 @@ internal static class BackupPlan
         new[] { KeyKind.Raw, KeyKind.Transactional }
             .Select(kind => RowRange.Of(cluster.KeysOf(kind, keyspace.Id), keyspace.Name, options.Start, options.End));
 
-    private static IEnumerable<RowRange> WithoutKeyspaces(BulkClient cluster, BackupOptions options)
+    private static RowRange[] WithoutKeyspaces(BulkClient cluster, BackupOptions options)
     {
         var kind = cluster.ApiVersion == APIVersion.V1Ttl ? KeyKind.Raw : cluster.Connection.KeyKind;
         var range = RowRange.Of(cluster.KeysOf(kind), keyspace: null, options.Start, options.End);
@@ -55,8 +55,7 @@ internal static class BackupPlan
         {
             KeyKind.Unknown => [],
             _ when !range.IsOf(options.Kinds) => throw new InvalidRequestException($"the cluster has only {range}"),
-            KeyKind.Raw => [range, range with { ColumnFamily = "lock" }, range with { ColumnFamily = "write" }],
-            _ => [range],
+            _ => range.InAllFamilies(),
         };
     }
 

@@ -46,8 +46,9 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         if (count == 0)
             return 0;
         var range = EndRun(sorter, folder);
+        // An abort deletes the rows of all column families, so all of them must be empty.
         var plan = new ImportPlan(
-            options.Description, $"{range.Kind} {Convert.ToHexStringLower(_source.GetCurrentHash())}", [range],
+            options.Description, $"{range.Kind} {Convert.ToHexStringLower(_source.GetCurrentHash())}", range.InAllFamilies(),
             [.. sorter.Samples.Select(sample => sample with { Key = range.RequestKeyOf(sample.Key.Span) })],
             Divide(range, sorter.Merge()).Select<Piece, Func<CancellationToken, Task<Piece>>>(piece => _ => Task.FromResult(piece)));
         await _import.RunAsync(plan, cancellation);
