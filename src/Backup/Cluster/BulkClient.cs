@@ -19,6 +19,7 @@ internal sealed class BulkClient
     private const int Patience = 3;
 
     private const int RegionsAtATime = 8;
+    private const int LocksPerPage = 256;
 
     private readonly TikvClient _client;
 
@@ -117,36 +118,41 @@ internal sealed class BulkClient
         }
     }
 
-    /// <summary>Returns some locks of a range whose transactions began at or before a timestamp; none only if there are none.</summary>
-    public async Task<IReadOnlyList<LockInfo>> FindLocksAsync(RowRange range, ulong timestamp, CancellationToken cancellation)
-    {
-        var locks = new List<LockInfo>();
-        await foreach (var part in DivideAsync([range], cancellation).TakeWhile(_ => locks.Count == 0))
+    /// <summary>Passes on, in pages, the locks of a range whose transactions began at or before a timestamp.</summary>
+    /// <param name="take">Is called for several regions at a time, and never without a lock.</param>
+    public Task ScanLocksAsync(
+        RowRange range, ulong timestamp, Func<IReadOnlyList<LockInfo>, CancellationToken, Task> take, CancellationToken cancellation) =>
+        Concurrently.ForEachAsync(DivideAsync([range], cancellation), RegionsAtATime, async (part, token) =>
         {
-            var call = Start("looking for locks", cancellation);
-            await Connection.TxnRouter.ForEachRegionAsync<ScanLockResponse>(
-                call, part.Start, part.End,
-                (from, to) =>
-                    new ScanLockRequest { StartKey = from, EndKey = to, MaxVersion = timestamp, Limit = 256, AllKeyspaces = true },
-                found => locks.AddRange(
-                    found.Error is null ? found.Locks : throw KeyErrors.ToException(found.Error, call, Connection.Keys)));
-        }
+            var call = Start("looking for locks", token);
+            for (var rest = part; rest is not null;)
+            {
+                var region = await Connection.TxnRouter.LocateAsync(call, rest.Start);
+                var request = new ScanLockRequest { MaxVersion = timestamp, Limit = LocksPerPage, AllKeyspaces = true };
+                (request.StartKey, request.EndKey) = (rest.Start, KeyRanges.MinEnd(rest.End, region.End));
+                if (await Connection.TxnRouter.TryAsync<ScanLockResponse>(call, region, request.Clone) is not { } page)
+                    continue;
+                if (page.Error is not null)
+                    throw KeyErrors.ToException(page.Error, call, Connection.Keys);
+                if (page.Locks.Count > 0)
+                    await take(page.Locks, token);
+                // The next page begins with the last lock again, because the key after it may be too long for a request.
+                rest = rest.After(page.Locks.Count == LocksPerPage ? page.Locks[^1].Key : request.EndKey);
+                call = Start("looking for locks", token);
+            }
+        }, cancellation);
 
-        return locks;
-    }
-
-    /// <summary>Removes the locks that <see cref="FindLocksAsync"/> finds, if their transactions have ended.</summary>
+    /// <summary>Removes the locks that <see cref="ScanLocksAsync"/> finds, if their transactions have ended.</summary>
     /// <returns>A lock of a transaction that is still running; null if no lock is left.</returns>
     public async Task<LockInfo?> ClearLocksAsync(RowRange range, ulong timestamp, CancellationToken cancellation)
     {
-        while (await FindLocksAsync(range, timestamp, cancellation) is [var first, ..] locks)
+        LockInfo? held = null;
+        await ScanLocksAsync(range, timestamp, async (locks, token) =>
         {
-            if (await Locks.ClearAsync(Start("resolving locks", cancellation), locks) is { } held)
-                return held;
-            range = range with { Start = first.Key };
-        }
-
-        return null;
+            if (await Locks.ClearAsync(Start("resolving locks", token), locks) is { } running)
+                held = running;
+        }, cancellation);
+        return held;
     }
 
     private async Task<bool> TrySplitAsync(Call call, RowRange range, CachedRegion region, IEnumerable<ByteString> keys)

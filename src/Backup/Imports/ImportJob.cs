@@ -92,11 +92,8 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     {
         foreach (var range in ranges)
         {
-            var held = range.Kind == KeyKind.Raw ? null
-                : importId == 0 ? await cluster.ClearLocksAsync(range, await cluster.TimestampAsync(cancellation), cancellation)
-                : (await cluster.FindLocksAsync(range, ulong.MaxValue, cancellation)).FirstOrDefault();
-            if (held is not null)
-                throw NotEmpty(range, $"a transaction has locked {KeyText.Brief(range.UserKeyOf(held.Key).Span)}");
+            if (range.Kind == KeyKind.Transactional)
+                await CheckLocksAsync(range, isClosed: importId != 0, cancellation);
             var now = await cluster.TimestampAsync(cancellation);
             var reader = new RowReader(cluster, range, new ExportRowsRequest { Version = now, ImportId = importId, PageBytes = 1 });
             while (reader.Rest is not null)
@@ -105,10 +102,30 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                     throw NotEmpty(range, $"there is {KeyText.Brief(new PackedRow(page.Rows.Span).Key)}");
             }
         }
-
-        static TargetNotEmptyException NotEmpty(RowRange range, string found) =>
-            new($"the target is not empty: among the {range}, {found}");
     }
+
+    /// <summary>
+    /// Checks that the keyspace has no lock whose key or primary key is in the range. An abort deletes the records of primary keys, and
+    /// the remaining locks of a committed transaction would then be rolled back.
+    /// </summary>
+    private async Task CheckLocksAsync(RowRange range, bool isClosed, CancellationToken cancellation)
+    {
+        var keyspace = range with { Start = range.Prefix, End = ByteString.CopyFrom(KeyRanges.EndOfPrefix(range.Prefix.Span)) };
+        await cluster.ScanLocksAsync(keyspace, await cluster.TimestampAsync(cancellation), async (page, token) =>
+        {
+            if (page.Where(l => IsInside(l.Key) || IsInside(l.PrimaryLock)).ToList() is not [var first, ..] locks)
+                return;
+            if ((isClosed ? first : await cluster.Locks.ClearAsync(cluster.Start("resolving locks", token), locks)) is not { } held)
+                return;
+            var key = range.UserKeyOf(IsInside(held.Key) ? held.Key : held.PrimaryLock);
+            throw NotEmpty(range, $"a transaction has locked {KeyText.Brief(key.Span)}");
+        }, cancellation);
+
+        bool IsInside(ByteString key) => RegionKeys.Contains(range.Start.Span, range.End.Span, key.Span);
+    }
+
+    private static TargetNotEmptyException NotEmpty(RowRange range, string found) =>
+        new($"the target is not empty: among the {range}, {found}");
 
     private async Task WriteAllAsync(Import import, ImportPlan plan, CancellationToken cancellation)
     {

@@ -67,6 +67,9 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await AbandonAsync(client, await KeyInAsync(client, name, "k100"), await KeyInAsync(client, name, "outside"));
+        // These locks don't concern the load, but fill more than a page before the one that does.
+        using var unrelated = await client.Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });
+        await unrelated.LockAsync(Enumerable.Range(0, 300).Select(i => (TikvBytes)$"m{i}").ToList());
         using var older = await client.Transactions.SnapshotAsync();
         var abort = Between(async () => await client.Imports.AbortAsync((await client.Imports.ListAsync())[^1].Id));
 
