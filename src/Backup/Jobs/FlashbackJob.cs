@@ -29,6 +29,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         await CheckSafePointAsync(cancellation);
         await CheckVersionsAsync(cancellation);
         await WaitForOldTransactionsAsync(cancellation);
+        await ResolveEndedTransactionsAsync(startTs, cancellation);
         var id = $"flashback-{XxHash3.HashToUInt64([.. range.Start.Span, .. range.End.Span]):x16}";
         var barrier = new VersionHold(cluster, id, version, _barrierTtl);
         if (!await barrier.TrySetAsync(cancellation))
@@ -72,6 +73,19 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
             var reader = new RowReader(cluster, part, new ExportRowsRequest { Version = version, PageBytes = 1, ChecksumOnly = true });
             if ((await reader.ReadAsync(cancellation)).ErasedAt > version)
                 throw new SnapshotTooOldException("KvDeleteRange has erased versions here since that time: restore a backup instead");
+        }
+    }
+
+    /// <summary>Commits the locks that committed transactions have left, so that undoing the flashback restores their values.</summary>
+    private async Task ResolveEndedTransactionsAsync(ulong startTs, CancellationToken cancellation)
+    {
+        try
+        {
+            await cluster.ClearLocksAsync(range, startTs, cancellation);
+        }
+        catch (ServerErrorException)
+        {
+            // An interrupted flashback has closed a region, and has done this before.
         }
     }
 
