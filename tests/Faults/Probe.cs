@@ -8,7 +8,7 @@ namespace TiKvActors.Faults;
 /// <summary>
 /// Runs in a separate process that uses <see cref="FaultFs"/>. It executes one step after the other in a directory, prints "done" and waits
 /// to be killed. Steps: <c>file NAME TEXT</c> (writes and syncs a file), <c>durable-file NAME TEXT</c> (writes it with
-/// <see cref="DurableFile"/>), <c>append NAME TEXT</c> (without a sync), <c>rename OLD NEW</c>, <c>delete NAME</c>, <c>names</c> (syncs the
+/// <c>DurableFile</c>), <c>append NAME TEXT</c> (without a sync), <c>rename OLD NEW</c>, <c>delete NAME</c>, <c>names</c> (syncs the
 /// directory), <c>row KEY</c> (writes to a store's data engine without a sync), <c>sync-rows</c>, <c>endless-rows</c> (runs
 /// <see cref="RowWriter"/>, and is never done).
 /// </summary>
