@@ -123,8 +123,8 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
     /// <summary>The total size of keys and values.</summary>
     public abstract int Bytes { get; }
 
-    /// <summary>The timestamp of the committed versions that the request writes; 0 if it writes none.</summary>
-    public virtual ulong CommitTs => 0;
+    /// <summary>True for the packed rows of an import. They need no latches, because the region is closed to all other writes.</summary>
+    public virtual bool IsImport => false;
 
     public abstract void Succeed();
 

@@ -28,7 +28,7 @@ internal sealed class EngineBatch : IRegionBatch, IDisposable
 
     public IMetaRows Meta => _meta;
 
-    public void Put(string cf, ByteString key, ByteString value) => Writes.Put(Family(cf), key.Span, value.Span);
+    public void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => Writes.Put(Family(cf), key, value);
 
     public void Delete(string cf, ByteString key) => Writes.Delete(Family(cf), key.Span);
 

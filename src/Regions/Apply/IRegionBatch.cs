@@ -10,7 +10,7 @@ internal interface IRegionBatch
 {
     /// <param name="cf">Empty stands for <c>default</c>.</param>
     /// <param name="key">Without the engine's <c>z</c> prefix.</param>
-    void Put(string cf, ByteString key, ByteString value);
+    void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
     void Delete(string cf, ByteString key);
 

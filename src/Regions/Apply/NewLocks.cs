@@ -34,7 +34,7 @@ internal sealed class NewLocks
     {
         foreach (var (key, value) in _locks)
         {
-            batch.Put(family, key, value);
+            batch.Put(family, key.Span, value.Span);
             _changes.Add((key, value));
         }
 

@@ -7,6 +7,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Raft;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
@@ -173,13 +174,17 @@ internal sealed partial class RegionApplier(
                     if (request.Put.Cf == _lockFamily)
                         PutLock(request.Put.Key, request.Put.Value, batch);
                     else
-                        batch.Put(request.Put.Cf, request.Put.Key, request.Put.Value);
+                        batch.Put(request.Put.Cf, request.Put.Key.Span, request.Put.Value.Span);
                     if (request.Put.Cf == _writeFamily)
                         Cleared.Written(request.Put.Key.Span, index);
                     var size = request.Put.Key.Length + request.Put.Value.Length;
                     bytes += size;
                     if (request.Put.Cf != _lockFamily)
                         stored += new RangeSize(size, 1);
+                    break;
+                case CmdType.PutRows:
+                    // An import makes the region larger, but is no load for which PD should move it.
+                    stored += PutRows(index, request.PutRows, batch);
                     break;
                 case CmdType.Delete:
                     if (request.Delete.Cf != _lockFamily || !_newLocks.Remove(request.Delete.Key))
@@ -210,6 +215,22 @@ internal sealed partial class RegionApplier(
             Written.Bytes + bytes, Written.Rows + command.Requests.Count, Written.Stored + stored, Written.DeletedRows + deleted);
     }
 
+    private RangeSize PutRows(ulong index, PutRowsRequest puts, IRegionBatch batch)
+    {
+        Cleared.Clear(index);
+        var size = new RangeSize();
+        foreach (var row in PackedRow.All(puts.Rows.Span))
+        {
+            if (puts.Cf == _lockFamily)
+                PutLock(ByteString.CopyFrom(row.Key), ByteString.CopyFrom(row.Value), batch);
+            else
+                batch.Put(puts.Cf, row.Key, row.Value);
+            size += new RangeSize(row.Key.Length + row.Value.Length, 1);
+        }
+
+        return size;
+    }
+
     private void NoteRemovedVersions(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
     {
         Region = next;
@@ -223,7 +244,7 @@ internal sealed partial class RegionApplier(
         if (Locks?.Lacks(key) == true || _newLocks.Contains(key))
             _newLocks.Put(key, value);
         else
-            batch.Put(_lockFamily, key, value);
+            batch.Put(_lockFamily, key.Span, value.Span);
         Locks?.Put(key, value.Span);
     }
 

@@ -109,9 +109,9 @@ internal sealed partial class Peer
                 }
 
                 AddPending(write);
-                if (write.CommitTs != 0)
+                if (write.IsImport)
                     Scheduler.NoteWriteRecords(write.Mutations);
-                if (!Scheduler.WaitsForLatch(write))
+                if (write.IsImport || !Scheduler.WaitsForLatch(write))
                     AddToBatch(write, write.Mutations, write.Bytes);
                 break;
             case LatchedRequest latched:
@@ -191,7 +191,7 @@ internal sealed partial class Peer
     /// <summary>Returns whether the request needs disk space. Deletions free space in the end, so a full disk does not stop them.</summary>
     private static bool AddsData(RegionRequest request) => request switch
     {
-        WriteRequest write => write.Mutations.Any(m => m.Put is not null),
+        WriteRequest write => write.IsImport || write.Mutations.Any(m => m.Put is not null),
         LatchedRequest { AddsData: var adds } => adds,
         SplitRequest => true,
         _ => false,

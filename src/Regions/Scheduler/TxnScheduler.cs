@@ -5,6 +5,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
@@ -232,6 +233,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         {
             if (mutation.Put is { } put && put.Cf == _writeFamily)
                 config.ProposedWrites.Add(put.Key.Span);
+            if (mutation.PutRows?.Cf != _writeFamily)
+                continue;
+            foreach (var row in PackedRow.All(mutation.PutRows.Rows.Span))
+                config.ProposedWrites.Add(row.Key);
         }
     }
 
@@ -252,7 +257,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     };
 
     private static bool ChangesLocks(WriteRequest write) =>
-        write.Mutations.Any(m => (m.Put?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
+        write.Mutations.Any(m => (m.Put?.Cf ?? m.PutRows?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
 
     /// <summary>
     /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request goes on with its next step or is answered.

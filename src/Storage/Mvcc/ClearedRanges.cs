@@ -88,7 +88,7 @@ public sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>
-    /// Forgets all ranges, because the log entry at <paramref name="index"/> has added rows that were not written through this region.
+    /// Forgets all ranges, because the log entry at <paramref name="index"/> has added rows without calling <see cref="Written"/>.
     /// </summary>
     public void Clear(ulong index)
     {

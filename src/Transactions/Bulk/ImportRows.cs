@@ -1,15 +1,17 @@
+using System.Buffers;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Regions;
+using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Raw;
-using TiKvActors.Transactions.Commands;
 
 namespace TiKvActors.Transactions.Bulk;
 
@@ -17,15 +19,25 @@ namespace TiKvActors.Transactions.Bulk;
 /// Writes rows to a region that an import has closed. Transactional rows are written as committed, without locks: their start timestamp is
 /// the import's id.
 /// </summary>
-internal sealed class ImportRows(
-    ImportRowsRequest request, IReadOnlyList<Request> mutations, int bytes, TimeSpan deadline, RequestScope scope)
-    : WriteRequest(request.Context, deadline)
+internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope) : WriteRequest(request.Context, deadline)
 {
-    public override IReadOnlyList<Request> Mutations => mutations;
+    private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
 
-    public override int Bytes => bytes;
+    /// <summary>The packed rows as the engine stores them, by column family.</summary>
+    private readonly Dictionary<string, ArrayBufferWriter<byte>> _rows = [];
+    private byte[]? _lowestKey;
+    private byte[]? _highestKey;
+    private int _bytes;
 
-    public override ulong CommitTs => request.Kind == KeyKind.Transactional ? request.CommitTs : 0;
+    public override IReadOnlyList<Request> Mutations => field ??= [.. _rows.Select(family => new Request
+    {
+        CmdType = CmdType.PutRows,
+        PutRows = new PutRowsRequest { Cf = family.Key, Rows = UnsafeByteOperations.UnsafeWrap(family.Value.WrittenMemory) },
+    })];
+
+    public override int Bytes => _bytes;
+
+    public override bool IsImport => true;
 
     public static string? Check(ImportRowsRequest request, APIVersion mode) => BulkKeys.CheckSpace(request.Space, mode)
         ?? (request.CommitTs is var commitTs && commitTs > request.ImportId && commitTs <= long.MaxValue
@@ -34,7 +46,7 @@ internal sealed class ImportRows(
     /// <returns>The request, or the reason why its rows are invalid.</returns>
     public static (RegionRequest? Request, string? Refusal) Create(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
     {
-        var (raw, transactional, bytes) = (new List<Request>(), new TxnWrites(), 0);
+        var import = new ImportRows(request, deadline, scope);
         try
         {
             foreach (var row in PackedRow.All(request.Rows.Span))
@@ -42,13 +54,7 @@ internal sealed class ImportRows(
                 byte[] key = [.. request.Space.Prefix.Span, .. row.Key];
                 if (CheckRow(key, row, request.Kind, scope.Mode) is { } refusal)
                     return (null, refusal);
-                var regionKey = UnsafeByteOperations.UnsafeWrap(
-                    BulkKeys.IsEncoded(request.Kind, scope.Mode) ? Memcomparable.Encode(key) : key);
-                if (request.Kind == KeyKind.Raw)
-                    raw.Add(RawPut(request.Space.Cf, regionKey, row, scope.Mode));
-                else
-                    Commit(transactional, regionKey, ByteString.CopyFrom(row.Value), request);
-                bytes += row.Key.Length + row.Value.Length;
+                import.Add(BulkKeys.IsEncoded(request.Kind, scope.Mode) ? Memcomparable.Encode(key) : key, row);
             }
         }
         catch (InvalidDataException e)
@@ -56,8 +62,12 @@ internal sealed class ImportRows(
             return (null, e.Message);
         }
 
-        return (new ImportRows(request, request.Kind == KeyKind.Raw ? raw : transactional.Mutations, bytes, deadline, scope), null);
+        return (import, null);
     }
+
+    public override Error? CheckKeys(Region region) =>
+        new[] { _lowestKey, _highestKey }.OfType<byte[]>().Select(key => UnsafeByteOperations.UnsafeWrap(key))
+            .FirstOrDefault(key => !KeyRanges.Contains(region, key)) is { } outside ? RegionErrors.KeyNotInRegion(outside, region) : null;
 
     public override Error? CheckOpen(Region region) => ImportFence.CheckClosedBy(region, request.ImportId);
 
@@ -79,23 +89,31 @@ internal sealed class ImportRows(
             : null;
     }
 
-    private static Request RawPut(string cf, ByteString regionKey, PackedRow row, APIVersion mode) => new()
+    private void Add(byte[] regionKey, PackedRow row)
     {
-        CmdType = CmdType.Put,
-        Put = new PutRequest
+        if (_lowestKey is null || regionKey.SequenceCompareTo(_lowestKey) < 0)
+            _lowestKey = regionKey;
+        if (_highestKey is null || regionKey.SequenceCompareTo(_highestKey) > 0)
+            _highestKey = regionKey;
+        _bytes += row.Key.Length + row.Value.Length;
+        if (request.Kind == KeyKind.Raw)
         {
-            Cf = cf,
-            Key = regionKey,
-            Value = UnsafeByteOperations.UnsafeWrap(RawValue.Encode(mode, row.Value, RawValue.ExpiryAt(row.LivesUntil))),
-        },
-    };
+            Put(request.Space.Cf, regionKey, RawValue.Encode(scope.Mode, row.Value, RawValue.ExpiryAt(row.LivesUntil)));
+            return;
+        }
 
-    private static void Commit(TxnWrites writes, ByteString regionKey, ByteString value, ImportRowsRequest request)
+        var shortValue = row.Value.Length <= WriteRecord.MaxShortValueBytes ? ByteString.CopyFrom(row.Value) : null;
+        if (shortValue is null)
+            Put("", MvccKeys.Versioned(regionKey, request.ImportId), row.Value);
+        var record = new WriteRecord { Kind = WriteKind.Put, StartTs = request.ImportId, ShortValue = shortValue };
+        Put(_writeFamily, MvccKeys.Versioned(regionKey, request.CommitTs), record.Encode());
+    }
+
+    private void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
-        var isShort = value.Length <= WriteRecord.MaxShortValueBytes;
-        if (!isShort)
-            writes.PutValue(regionKey, request.ImportId, value);
-        var record = new WriteRecord { Kind = WriteKind.Put, StartTs = request.ImportId, ShortValue = isShort ? value : null };
-        writes.PutWrite(regionKey, request.CommitTs, record);
+        // The first family usually gets all values.
+        if (!_rows.TryGetValue(cf, out var rows))
+            _rows.Add(cf, rows = _rows.Count == 0 ? new(request.Rows.Length * 5 / 4) : new());
+        PackedRow.Write(rows, key, value, livesUntil: 0);
     }
 }
