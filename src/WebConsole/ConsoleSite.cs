@@ -92,9 +92,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
     /// <summary>Makes a change and records its outcome, even if the browser has gone meanwhile.</summary>
     private async Task<string> ApplyAsync(Change change, HttpContext http)
     {
-        var connection = http.Connection;
-        var user = connection.ClientCertificate is { } certificate
-            ? $"{certificate.Subject} at {connection.RemoteIpAddress}" : $"{connection.RemoteIpAddress}";
+        var user = options.UserOf(http);
         try
         {
             var outcome = await change.ApplyAsync();

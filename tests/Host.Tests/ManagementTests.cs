@@ -85,8 +85,14 @@ public class ManagementTests
         {
             using var unknown = await http.DeleteAsync(new Uri("/cluster/members/127.0.0.1:1", UriKind.Relative));
             Assert.Equal(HttpStatusCode.NotFound, unknown.StatusCode);
+            using var body = new StringContent("dry-run=true");
+            using var withBody = await http.PutAsync($"/cluster/members/127.0.0.1:{port}?operation=leave", body);
+            Assert.Equal(HttpStatusCode.BadRequest, withBody.StatusCode);
+            var events = Tikv.Get(service.Host.System).Events;
             using var leaves = await http.DeleteAsync(new Uri($"/cluster/members/127.0.0.1:{port}", UriKind.Relative));
             Assert.Equal(HttpStatusCode.Accepted, leaves.StatusCode);
+            var action = Assert.Single(events.Read(), e => e.Kind == Protocol.NodeEvent.Types.Kind.Action);
+            Assert.Equal($"Make 127.0.0.1:{port} leave: requested by 127.0.0.1 over HTTP", action.Text);
             await application.WaitForShutdownAsync().WaitAsync(TimeSpan.FromSeconds(60));
         }
     }

@@ -19,6 +19,7 @@ namespace TiKvActors.Host.Management;
 internal sealed class ManagementServer : IAsyncDisposable
 {
     private const string Json = ConfigJson.ContentType;
+    private const string MemberPath = "/cluster/members/{address}";
 
     /// <summary>The pages that programs call by any name of a service. They change nothing, and show no keys or settings.</summary>
     private static readonly string[] _probes = ["/alive", "/ready", "/safe-to-stop", "/metrics"];
@@ -42,6 +43,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword ?? (message => message)));
         web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         web.Use(ExplainWrongMethodAsync);
+        web.Use(RefuseUnknownInputAsync);
         Map(web, host, settings);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
@@ -80,17 +82,30 @@ internal sealed class ManagementServer : IAsyncDisposable
         }
     }
 
+    /// <summary>Refuses input that a page would ignore. Its sender may rely on it, as with <c>dry-run=true</c>.</summary>
+    private static Task RefuseUnknownInputAsync(HttpContext http, RequestDelegate next)
+    {
+        if (http.GetEndpoint()?.Metadata.GetMetadata<KnownParameters>()?.WhyRefused(http.Request) is not { } reason)
+            return next(http);
+        return Results.Text(reason + "\n", statusCode: StatusCodes.Status400BadRequest).ExecuteAsync(http);
+    }
+
     private static void Map(WebApplication web, TikvHost host, ManagementSettings settings)
     {
-        web.MapGet("/alive", () => Results.Text("alive\n"));
-        web.MapGet("/ready", () => ReadyAsync(host));
-        web.MapGet("/safe-to-stop", () => SafeToStopAsync(host));
-        web.MapGet(
-            "/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
-        web.MapDelete("/cluster/members/{address}", (string address) => Change(host, settings, address, "leave"));
-        web.MapPut("/cluster/members/{address}", (string address, string? operation) => Change(host, settings, address, operation));
+        // These pages ignore parameters, because some load balancers and scrapers add their own.
+        string[] getOrHead = [HttpMethods.Get, HttpMethods.Head];
+        web.MapMethods("/alive", getOrHead, () => Results.Text("alive\n"));
+        web.MapMethods("/ready", getOrHead, () => ReadyAsync(host));
         MetricsPage.Map(web);
-        web.MapGet("/config", () => Results.Text(ConfigJson.Text(host.System.Settings.Config) + "\n", Json));
+
+        var strict = web.MapGroup("").WithMetadata(new KnownParameters());
+        strict.MapMethods("/safe-to-stop", getOrHead, () => SafeToStopAsync(host));
+        strict.MapGet("/config", () => Results.Text(ConfigJson.Text(host.System.Settings.Config) + "\n", Json));
+        strict.MapGet(
+            "/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
+        strict.MapDelete(MemberPath, (HttpContext http, string address) => Change(host, settings, http, address, "leave"));
+        strict.MapPut(MemberPath, (HttpContext http, string address, string? operation) => Change(host, settings, http, address, operation))
+            .WithMetadata(new KnownParameters("operation"));
     }
 
     private static async Task<IResult> ReadyAsync(TikvHost host)
@@ -117,7 +132,7 @@ internal sealed class ManagementServer : IAsyncDisposable
             statusCode: reasons.Count == 0 ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
     }
 
-    private static IResult Change(TikvHost host, ManagementSettings settings, string address, string? operation)
+    private static IResult Change(TikvHost host, ManagementSettings settings, HttpContext http, string address, string? operation)
     {
         if (!settings.AllowsChanges)
         {
@@ -135,8 +150,24 @@ internal sealed class ManagementServer : IAsyncDisposable
         if (change == ClusterChangeRequest.Types.Change.None)
             return Results.Text("operation must be leave or down\n", statusCode: StatusCodes.Status400BadRequest);
         var why = ClusterAdministration.Change(Cluster.Get(host.System), new ClusterChangeRequest { Change = change, Address = address });
-        return why.Length == 0
-            ? Results.Text($"{address}: {operation} has begun\n", statusCode: StatusCodes.Status202Accepted)
-            : Results.Text(why + "\n", statusCode: StatusCodes.Status404NotFound);
+        if (why.Length > 0)
+            return Results.Text(why + "\n", statusCode: StatusCodes.Status404NotFound);
+        var action = change == ClusterChangeRequest.Types.Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
+        ActionLog.Record(host.System, $"{action}: requested by {ActionLog.UserOf(http)} over HTTP");
+        return Results.Text($"{address}: {operation} has begun\n", statusCode: StatusCodes.Status202Accepted);
+    }
+
+    /// <summary>The only parameters that a page takes.</summary>
+    private sealed class KnownParameters(params string[] names)
+    {
+        /// <returns>Null if the request has no other input.</returns>
+        public string? WhyRefused(HttpRequest request)
+        {
+            var known = names.Length == 0 ? "no parameters" : $"only {string.Join(", ", names)} in its URL";
+            if (request.Query.Keys.Except(names).FirstOrDefault() is { } unknown)
+                return $"the parameter {unknown} is unknown: this request takes {known}";
+            return request is { ContentLength: > 0 } or { Headers.TransferEncoding.Count: > 0 }
+                ? $"this request takes no body, and {known}" : null;
+        }
     }
 }

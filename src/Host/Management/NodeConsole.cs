@@ -1,9 +1,7 @@
 using Akka.Event;
 using Microsoft.AspNetCore.Http;
-using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
-using TiKvActors.Protocol;
 using TiKvActors.WebConsole;
 
 namespace TiKvActors.Host.Management;
@@ -22,11 +20,8 @@ internal static class NodeConsole
             Endpoints = settings.Tls is null ? ports.PdAddress : ports.Advertised.Pd,
             Tls = settings.Tls.ForClients(),
         },
-        RecordAction = action =>
-        {
-            Tikv.Get(host.System).Events.Record(NodeEvent.Types.Kind.Action, action);
-            Logging.GetLogger(host.System, "console").Info("{Action}", action);
-        },
+        RecordAction = action => ActionLog.Record(host.System, action),
+        UserOf = ActionLog.UserOf,
         ReportBug = bug => Logging.GetLogger(host.System, "console").Error(bug, "A page of the console has failed"),
         Reword = reword,
         AllowsChanges = settings.AllowsChanges,

@@ -1,3 +1,4 @@
+using Microsoft.AspNetCore.Http;
 using TiKvActors.Client;
 
 namespace TiKvActors.WebConsole.Cluster;
@@ -10,6 +11,9 @@ public sealed record ConsoleOptions
 
     /// <summary>Logs an action, and adds it to the node's events.</summary>
     public required Action<string> RecordAction { get; init; }
+
+    /// <summary>Returns who has sent a request, for the record of an action.</summary>
+    public required Func<HttpContext, string> UserOf { get; init; }
 
     /// <summary>Logs an error that is a bug of the console.</summary>
     public required Action<Exception> ReportBug { get; init; }

@@ -41,6 +41,15 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ("POST /stores", 405, "Use GET"),
             ("GET /cluster/members/x", 405, "takes only DELETE, PUT"),
             ("POST /config", 405, "takes only GET"),
+            ("GET /config?x=1", 400, "x is unknown"),
+            ("GET /safe-to-stop?node=x", 400, "node is unknown"),
+            ("GET /cluster/members?x", 400, "x is unknown"),
+            ("DELETE /cluster/members/127.0.0.1:1?dry-run=true", 400, "dry-run is unknown"),
+            ("DELETE /cluster/members/127.0.0.1:1?operation=down", 400, "operation is unknown"),
+            ("PUT /cluster/members/127.0.0.1:1?operation=down&dry-run=true", 400, "takes only operation"),
+            ("PUT /cluster/members/127.0.0.1:1?operation=down&operation=leave", 400, "leave or down"),
+            ("PUT /cluster/members/127.0.0.1:1?operation=down", 404, "not a member"),
+            ("GET /regions?store=99999999", 404, "no store"),
             ("GET /?minutes=61", 400, "from 1 to 60"),
             ("GET /?minutes=1&minutes=2", 400, "given twice"),
             ("GET /cluster?x=1", 400, "x is unknown"),
@@ -91,6 +100,12 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         Assert.Contains("can never return", (await SendAsync($"GET /actions/remove-store?store={store}")).Text);
         Assert.Equal(before, await StateAsync(client));
     }
+
+    [Theory]
+    [InlineData("/alive?from=balancer")]
+    [InlineData("/ready?from=balancer")]
+    [InlineData("/safe-to-stop")]
+    public async Task Probe_answers_HEAD(string url) => Assert.True(await SendAsync($"HEAD {url}") is (200 or 503, ""));
 
     [Theory]
     [InlineData("Host", "attacker.example", "allowed-hosts")]
