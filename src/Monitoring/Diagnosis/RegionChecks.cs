@@ -71,9 +71,9 @@ internal static class RegionChecks
 
         foreach (var leaving in report.Stores.Where(s => s.Condition == StoreCondition.Removing))
         {
+            var progress = leaving.Regions == 0 ? "has no regions left" : $"still has {Count(leaving.Regions, "region")}";
             yield return Found(
-                Severity.Note, Checks.Regions,
-                $"store {leaving.Store.Id} is being removed, and still has {Count(leaving.Regions, "region")}",
+                Severity.Note, Checks.Regions, $"store {leaving.Store.Id} is being removed, and {progress}",
                 "wait until it is a tombstone").Quoting(leaving.WaitsFor);
         }
 

@@ -52,8 +52,6 @@ internal static class StoreChanges
         var (id, store) = Find(visit);
         if (store.Condition == StoreCondition.Removing)
             throw RefusalException.Conflict($"Store {id} is already being removed.");
-        var others = visit.Report.Stores.Count(other => other != store && other.Condition == StoreCondition.Up);
-        var replicas = visit.Report.Replication?.Replicas ?? 0;
         return Task.FromResult(new Change(
             $"Remove store {id}",
             [
@@ -67,8 +65,7 @@ internal static class StoreChanges
             })
         {
             IsDestructive = true,
-            Warnings = others >= replicas ? []
-                : [$"Regions need {replicas} replicas, but only {Format.Count(others, "other store")} can take them. Add a store first."],
+            Warnings = [.. RemovalWarnings(visit, store)],
         });
     }
 
@@ -96,6 +93,22 @@ internal static class StoreChanges
     /// <summary>Returns the ids of the stores that are drained, or being drained.</summary>
     public static HashSet<ulong> DrainedIn(ListSchedulersResponse schedulers) =>
         [.. schedulers.Schedulers.Where(status => status.Scheduler.Name == EvictLeader).Select(status => status.Scheduler.StoreId)];
+
+    private static IEnumerable<string> RemovalWarnings(Visit visit, StoreStatus store)
+    {
+        var report = visit.Report;
+        var others = report.Stores.Count(other => other != store && other.Condition == StoreCondition.Up);
+        if (report.Replication?.Replicas is { } count && others < count)
+            yield return $"Regions need {count} replicas, but only {Format.Count(others, "other store")} can take them. Add a store first.";
+
+        var node = report.Nodes.FirstOrDefault(n => n.StoreId == store.Store.Id)?.Address;
+        if (report.Meta?.Members.FirstOrDefault(m => m.Address == node && m.Role != MetaMembersResponse.Types.Role.Removed) is { } member)
+        {
+            yield return visit.Explain(
+                $"its node is member {member.Id} of the meta group, in which PD persists. The removal won't finish until you use "
+                + $"AdminApi.ReplaceMemberAsync({member.Id}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member.Id})");
+        }
+    }
 
     private static async Task<HashSet<ulong>> ListDrainedAsync(Visit visit) =>
         DrainedIn(await visit.Admin.ListSchedulersAsync(visit.Cancellation));

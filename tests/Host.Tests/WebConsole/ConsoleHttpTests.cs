@@ -154,6 +154,18 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     }
 
     [Fact]
+    public async Task Removal_of_a_store_warns_that_its_node_is_in_the_meta_group()
+    {
+        await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
+        var report = await client.Monitoring.GetReportAsync();
+        var member = report.Meta.Members.First(m => m.Leads);
+        var store = report.Nodes.Single(node => node.Address == member.Address).StoreId;
+        var page = await _http.GetStringAsync($"/actions/remove-store?store={store}");
+        Assert.Contains($"member {member.Id} of the meta group", page);
+        Assert.Contains($"ctl member remove {member.Id}", page);
+    }
+
+    [Fact]
     public async Task Key_of_spaces_is_visible_in_a_keyspace_that_is_chosen_by_its_id()
     {
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);

@@ -132,6 +132,15 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Empty_store_that_is_being_removed_is_reported_with_what_it_waits_for()
+    {
+        (_report.Stores[0].Condition, _report.Stores[0].WaitsFor) = (StoreCondition.Removing, "its node is member 1 of the meta group");
+        var finding = Single(Severity.Note, "regions");
+        Assert.Contains("has no regions left", finding.Problem, StringComparison.Ordinal);
+        Assert.StartsWith("Its node is member 1", finding.Remedy, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Other_warning_of_PD_is_passed_on()
     {
         _report.Replication.Warnings.Add("something new");
