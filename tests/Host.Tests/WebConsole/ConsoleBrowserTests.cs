@@ -206,6 +206,9 @@ public sealed class ConsoleBrowserTests
                 var violations = (await browser.Page.RunAxe()).Violations.Select(v => $"{v.Help}: {v.Nodes[0].Html}").ToList();
                 Assert.True(violations.Count == 0, $"{url}, {scheme}:\n{string.Join('\n', violations)}");
                 Assert.True(await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth") <= width, $"{url} is too wide");
+                var hidden = await browser.Page.Locator(".records td").EvaluateAllAsync<string[]>(
+                    "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => cell.innerText)");
+                Assert.True(hidden.Length == 0, $"{url} hides cells at a width of {width}: {string.Join(", ", hidden)}");
             }
         }
 
