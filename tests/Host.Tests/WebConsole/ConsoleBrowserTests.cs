@@ -216,6 +216,27 @@ public sealed class ConsoleBrowserTests
     }
 
     [Fact]
+    public async Task Search_for_keys_stops_after_many_empty_regions_and_can_be_continued()
+    {
+        await using var playground = await StartAsync("--stores 1");
+        await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
+        await client.Raw.PutAsync("k099", "first-after-the-stop");
+        await client.Admin.SplitRegionsAsync([.. Enumerable.Range(0, 120).Select(i => (TikvBytes)$"k{i:000}")], Protocol.KeyKind.Raw);
+        await Eventually.TrueAsync(
+            async () => (await client.Monitoring.GetReportAsync()).Regions is { Regions: > 120, CoversAllKeys: true },
+            "PD knows all regions");
+        using var http = new HttpClient { BaseAddress = new Uri(playground.Management) };
+
+        var first = await http.GetStringAsync("/data");
+        Assert.Contains("no raw keys in these regions", first);
+        Assert.Contains("/data?from=k099", first);
+        var second = await http.GetStringAsync("/data?from=k099");
+        Assert.Contains("first-after-the-stop", second);
+        Assert.DoesNotContain("has stopped", second);
+        Assert.DoesNotContain("has stopped", await http.GetStringAsync("/data?prefix=k00"));
+    }
+
+    [Fact]
     public async Task Console_is_loaded_by_its_first_request_and_obeys_its_settings()
     {
         await using var playground = await StartAsync(
