@@ -77,7 +77,10 @@ function heatOptions(data, width) {
       type: 'category',
       inverse: true,
       data: indexes(data.keys.length - 1),
-      axisLabel: { ...text, width: labelWidth, overflow: 'truncate', lineHeight: 18, formatter: i => data.labels[i] },
+      // At most 20 labels. ECharts would choose so many that they touch.
+      axisLabel: {
+        ...text, width: labelWidth, overflow: 'truncate', interval: Math.floor(data.keys.length / 20), formatter: i => data.labels[i],
+      },
     },
     visualMap: {
       show: false,
