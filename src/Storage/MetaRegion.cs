@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Storage;
@@ -19,7 +20,7 @@ namespace TiKvActors.Storage;
 public static class MetaRegion
 {
     /// <summary>The region id of the meta group. PD never gives it to another region, because it counts up from small numbers.</summary>
-    public const ulong Id = ulong.MaxValue;
+    public const ulong Id = RegionNames.MetaGroupId;
 
     private const byte HeadPrefix = 0x01;
     private const byte EventPrefix = 0x02;
@@ -31,7 +32,7 @@ public static class MetaRegion
     public static byte[] End => [byte.MaxValue];
 
     /// <summary>Returns how a message names a region: "region 7", or "the meta group".</summary>
-    public static string Describe(ulong regionId) => regionId == Id ? "the meta group" : $"region {regionId}";
+    public static string Describe(ulong regionId) => RegionNames.Describe(regionId);
 
     public static byte[] Head(string persistenceId) => Named(HeadPrefix, persistenceId, 0);
 

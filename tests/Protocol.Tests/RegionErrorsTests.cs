@@ -43,6 +43,12 @@ public class RegionErrorsTests
         Assert.Single(Error.Descriptor.Fields.InDeclarationOrder(), f => f.Name != "message" && f.Accessor.HasValue(error));
     }
 
+    [Theory]
+    [InlineData(7ul, "region 7 has no known leader")]
+    [InlineData(RegionNames.MetaGroupId, "the meta group has no known leader")]
+    public void Message_names_a_region_by_its_id_and_the_meta_group_in_words(ulong regionId, string expected) =>
+        Assert.Equal(expected, RegionErrors.NotLeader(regionId, null).Message);
+
     [Fact]
     public void Every_field_of_a_region_error_has_a_kind()
     {

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
+using static TiKvActors.Protocol.RegionNames;
 
 namespace TiKvActors.Protocol.Errors;
 
@@ -20,7 +21,7 @@ public static class RegionErrors
 
     public static Error RegionNotFound(ulong regionId) => new()
     {
-        Message = Text($"region {regionId} not found on this store"),
+        Message = Text($"{Describe(regionId)} not found on this store"),
         RegionNotFound = new RegionNotFound { RegionId = regionId },
     };
 
@@ -33,7 +34,7 @@ public static class RegionErrors
     /// <summary>The error for a stale read above the peer's safe timestamp.</summary>
     public static Error DataIsNotReady(ulong regionId, ulong peerId, ulong safeTs) => new()
     {
-        Message = Text($"data is not ready: peer {peerId} of region {regionId} can serve stale reads only up to timestamp {safeTs}"),
+        Message = Text($"data is not ready: peer {peerId} of {Describe(regionId)} can serve stale reads only up to timestamp {safeTs}"),
         DataIsNotReady = new DataIsNotReady { RegionId = regionId, PeerId = peerId, SafeTs = safeTs },
     };
 
@@ -41,8 +42,8 @@ public static class RegionErrors
     public static Error NotLeader(ulong regionId, Peer? leader) => new()
     {
         Message = leader is null
-            ? Text($"region {regionId} has no known leader")
-            : Text($"peer is not leader of region {regionId}; the leader may be peer {leader.Id} on store {leader.StoreId}"),
+            ? Text($"{Describe(regionId)} has no known leader")
+            : Text($"peer is not leader of {Describe(regionId)}; the leader may be peer {leader.Id} on store {leader.StoreId}"),
         NotLeader = new NotLeader { RegionId = regionId, Leader = leader },
     };
 
@@ -52,7 +53,7 @@ public static class RegionErrors
     /// </summary>
     public static Error LeaderTransferring(ulong regionId) => new()
     {
-        Message = Text($"the leadership of region {regionId} is being transferred"),
+        Message = Text($"the leadership of {Describe(regionId)} is being transferred"),
         NotLeader = new NotLeader { RegionId = regionId },
     };
 
@@ -61,7 +62,7 @@ public static class RegionErrors
     /// </summary>
     public static Error Unreadable(ulong regionId, string reason) => new()
     {
-        Message = Text($"region {regionId} could not be read: {reason}"),
+        Message = Text($"{Describe(regionId)} could not be read: {reason}"),
         NotLeader = new NotLeader { RegionId = regionId },
     };
 
@@ -72,7 +73,7 @@ public static class RegionErrors
     public static Error EpochNotMatch(RegionEpoch? requested, IEnumerable<Region> current)
     {
         var details = new EpochNotMatch { CurrentRegions = { current } };
-        var now = details.CurrentRegions.Select(r => Text($"region {r.Id} {Show(r.RegionEpoch)}"));
+        var now = details.CurrentRegions.Select(r => Text($"{Describe(r.Id)} {Show(r.RegionEpoch)}"));
         return new Error { Message = $"epoch not match: request {Show(requested)}, now {string.Join(", ", now)}", EpochNotMatch = details };
     }
 
@@ -99,38 +100,38 @@ public static class RegionErrors
 
     public static Error RaftEntryTooLarge(ulong regionId, ulong entryBytes, ulong limitBytes) => new()
     {
-        Message = Text($"raft entry too large: {entryBytes} bytes for region {regionId}, the limit is {limitBytes}"),
+        Message = Text($"raft entry too large: {entryBytes} bytes for {Describe(regionId)}, the limit is {limitBytes}"),
         RaftEntryTooLarge = new RaftEntryTooLarge { RegionId = regionId, EntrySize = entryBytes },
     };
 
     public static Error ReadIndexNotReady(ulong regionId, string reason) => new()
     {
-        Message = Text($"read index of region {regionId} not ready: {reason}"),
+        Message = Text($"read index of {Describe(regionId)} not ready: {reason}"),
         ReadIndexNotReady = new ReadIndexNotReady { RegionId = regionId, Reason = reason },
     };
 
     public static Error ProposalInMergingMode(ulong regionId) => new()
     {
-        Message = Text($"region {regionId} is being merged"),
+        Message = Text($"{Describe(regionId)} is being merged"),
         ProposalInMergingMode = new ProposalInMergingMode { RegionId = regionId },
     };
 
     /// <param name="startTs">The start timestamp of the flashback.</param>
     public static Error FlashbackInProgress(ulong regionId, ulong startTs) => new()
     {
-        Message = Text($"region {regionId} is in flashback progress, which began at {startTs}"),
+        Message = Text($"{Describe(regionId)} is in flashback progress, which began at {startTs}"),
         FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = startTs },
     };
 
     public static Error FlashbackNotPrepared(ulong regionId) => new()
     {
-        Message = Text($"region {regionId} is not prepared for the flashback"),
+        Message = Text($"{Describe(regionId)} is not prepared for the flashback"),
         FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
     };
 
     public static Error RegionNotInitialized(ulong regionId) => new()
     {
-        Message = Text($"peer of region {regionId} has no data yet"),
+        Message = Text($"peer of {Describe(regionId)} has no data yet"),
         RegionNotInitialized = new RegionNotInitialized { RegionId = regionId },
     };
 

@@ -1,0 +1,11 @@
+namespace TiKvActors.Protocol;
+
+/// <summary>Names regions in messages.</summary>
+public static class RegionNames
+{
+    /// <summary>The region id that is reserved for the meta group.</summary>
+    public const ulong MetaGroupId = ulong.MaxValue;
+
+    /// <summary>Returns "region 7", or "the meta group".</summary>
+    public static string Describe(ulong regionId) => regionId == MetaGroupId ? "the meta group" : $"region {regionId}";
+}
