@@ -6,6 +6,9 @@ namespace TiKvActors.ActorProtocol;
 /// <summary>Checks the arguments of requests against <see cref="RequestLimits"/>, and throws <see cref="ArgumentException"/>.</summary>
 internal static class Arguments
 {
+    /// <summary>The number of pairs that a scan asks for, unless the caller gives one.</summary>
+    public const int DefaultLimit = 256;
+
     public static ByteString Key(RequestBytes key)
     {
         ThrowIfRefused(RequestLimits.CheckKey(key.Span));

@@ -15,8 +15,6 @@ namespace TiKvActors.ActorProtocol;
 /// </remarks>
 public sealed class RawRequests
 {
-    private const int DefaultLimit = 256;
-
     private readonly RawKeySpace _keys;
 
     /// <summary>Creates a builder for a keyspace.</summary>
@@ -113,7 +111,8 @@ public sealed class RawRequests
     /// <param name="reverse">Whether the highest key comes first.</param>
     /// <param name="keysOnly">Whether to leave the values out.</param>
     /// <exception cref="ArgumentException">A bound is too long, the start is after the end, or the limit is not positive.</exception>
-    public RawScanRequest Scan(RequestBytes start, RequestBytes end, int limit = DefaultLimit, bool reverse = false, bool keysOnly = false)
+    public RawScanRequest Scan(
+        RequestBytes start, RequestBytes end, int limit = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false)
     {
         Arguments.Range(start, end);
         var (low, high) = (_keys.ToRequestStart(start.Span), _keys.ToRequestEnd(end.Span));
@@ -130,7 +129,8 @@ public sealed class RawRequests
 
     /// <summary>Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.</summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the limit is not positive.</exception>
-    public RawScanRequest ScanPrefix(RequestBytes prefix, int limit = DefaultLimit, bool reverse = false, bool keysOnly = false) =>
+    public RawScanRequest ScanPrefix(
+        RequestBytes prefix, int limit = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false) =>
         Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), limit, reverse, keysOnly);
 
     /// <summary>Builds the request for the rest of a scan whose response has reached <see cref="MaxResponseBytes"/>.</summary>

@@ -16,8 +16,6 @@ namespace TiKvActors.ActorProtocol;
 /// </remarks>
 public sealed class TxnRequests
 {
-    private const int DefaultLimit = 256;
-
     private readonly string _id = Guid.NewGuid().ToString("n");
     private string? _session;
     private ulong _startTimestamp;
@@ -78,15 +76,12 @@ public sealed class TxnRequests
     public TxnGetRequest Get(params IEnumerable<RequestBytes> keys) => new() { Session = Session, Keys = { Arguments.Keys(keys) } };
 
     /// <summary>Builds a request that reads the first page of a range. See <see cref="ContinueScan"/> for the next one.</summary>
-    /// <param name="start">The lowest key, also in reverse; empty for no bound.</param>
-    /// <param name="end">The first key above the range; empty for no bound.</param>
+    /// <inheritdoc cref="RawRequests.Scan" path="/param[@name!='limit']"/>
     /// <param name="pageSize">The maximum number of pairs in one response.</param>
-    /// <param name="reverse">Whether the highest key comes first.</param>
-    /// <param name="keysOnly">Whether to leave the values out.</param>
     /// <exception cref="ArgumentException">A bound is too long, the start is after the end, or the size is not positive.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnScanRequest Scan(
-        RequestBytes start, RequestBytes end, int pageSize = DefaultLimit, bool reverse = false, bool keysOnly = false)
+        RequestBytes start, RequestBytes end, int pageSize = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false)
     {
         Arguments.Range(start, end);
         return new()
@@ -103,7 +98,8 @@ public sealed class TxnRequests
     /// <summary>Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.</summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the size is not positive.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
-    public TxnScanRequest ScanPrefix(RequestBytes prefix, int pageSize = DefaultLimit, bool reverse = false, bool keysOnly = false) =>
+    public TxnScanRequest ScanPrefix(
+        RequestBytes prefix, int pageSize = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false) =>
         Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), pageSize, reverse, keysOnly);
 
     /// <summary>Builds the request for the next page of a scan.</summary>
