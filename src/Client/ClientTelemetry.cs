@@ -62,6 +62,10 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
     public Task ObserveAsync(string operation, Func<Task> call, int batchSize = 0) =>
         IsObserved ? RecordAsync(operation, WithResult(call), batchSize) : call();
 
+    /// <summary>Runs a call in a span, and measures it. Allocates no closure while nobody listens.</summary>
+    public Task<T> ObserveAsync<TState, T>(string operation, TState state, Func<TState, Task<T>> call) =>
+        IsObserved ? RecordAsync(operation, WithState(call, state), batchSize: 0) : call(state);
+
     /// <param name="reason">One of few words, because it is an attribute of a metric.</param>
     public void NoteRetry(Operation operation, string reason, string text)
     {
@@ -74,6 +78,8 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
         lock (span)
             span.SetTag(RetriesTag, (int)(span.GetTagItem(RetriesTag) ?? 0) + 1).AddEvent(new ActivityEvent("retry", tags: new([tag])));
     }
+
+    private static Func<Task<T>> WithState<TState, T>(Func<TState, Task<T>> call, TState state) => () => call(state);
 
     private static Func<Task<bool>> WithResult(Func<Task> call) => async () =>
     {

@@ -8,16 +8,14 @@ namespace TiKvActors.Client;
 internal sealed partial class RawClient
 {
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        Telemetry.ObserveAsync("raw.get", async () =>
-        {
-            Check(RequestLimits.CheckKey(key.Span));
-            var call = await StartAsync(new Operation("get of key", key.Memory), CallKind.Read, cancellationToken)
-                .ConfigureAwait(false);
-            var requestKey = Keys.ToRequestKey(key.Span);
-            var response = await Router.SendAsync<RawGetResponse>(call, requestKey, () => new RawGetRequest { Key = requestKey })
-                .ConfigureAwait(false);
-            return response.NotFound ? null : response.Value.ToByteArray();
-        });
+        GetAsync(key, static value => value.ToByteArray(), cancellationToken);
+
+    /// <summary>Reads the value of a key, and converts it without copying it first.</summary>
+    /// <returns>Null if the key is absent.</returns>
+    public Task<T?> GetAsync<T>(TikvBytes key, Func<ByteString, T> convert, CancellationToken cancellationToken) where T : class =>
+        Telemetry.ObserveAsync(
+            "raw.get", (client: this, key, convert, cancellationToken),
+            static get => get.client.SendGetAsync(get.key, get.convert, get.cancellationToken));
 
     public Task PutAsync(
         TikvBytes key, TikvBytes value, TimeSpan? ttl = null, CancellationToken cancellationToken = default) =>
@@ -84,4 +82,14 @@ internal sealed partial class RawClient
                 return null;
             return new RawTtl(response.Ttl == 0 ? null : TimeSpan.FromSeconds(response.Ttl));
         });
+
+    private async Task<T?> SendGetAsync<T>(TikvBytes key, Func<ByteString, T> convert, CancellationToken cancellationToken) where T : class
+    {
+        Check(RequestLimits.CheckKey(key.Span));
+        var call = await StartAsync(new Operation("get of key", key.Memory), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        var requestKey = Keys.ToRequestKey(key.Span);
+        var response = await Router.SendAsync<RawGetResponse>(call, requestKey, () => new RawGetRequest { Key = requestKey })
+            .ConfigureAwait(false);
+        return response.NotFound ? null : convert(response.Value);
+    }
 }

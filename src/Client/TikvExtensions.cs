@@ -11,9 +11,10 @@ public static class TikvExtensions
 {
     /// <summary>Reads the value of a key as UTF-8 text. Bytes that are not UTF-8 become U+FFFD.</summary>
     /// <returns>Null if the key is absent.</returns>
-    public static async Task<string?> GetStringAsync(
-        this IKeyReader reader, TikvBytes key, CancellationToken cancellationToken = default) =>
-        await reader.GetAsync(key, cancellationToken).ConfigureAwait(false) is { } value ? Encoding.UTF8.GetString(value) : null;
+    public static Task<string?> GetStringAsync(this IKeyReader reader, TikvBytes key, CancellationToken cancellationToken = default) =>
+        reader is RawClient raw
+            ? raw.GetAsync(key, static value => Encoding.UTF8.GetString(value.Span), cancellationToken)
+            : GetAndDecodeAsync(reader, key, cancellationToken);
 
     /// <summary>Reads the value of a key as an object (<see cref="IKeyReader.Serializer"/>).</summary>
     /// <returns>The default of the type if the key is absent: null for a class or <c>long?</c>, and 0 for <c>long</c>.</returns>
@@ -73,4 +74,7 @@ public static class TikvExtensions
     public static Task InsertObjectAsync<T>(
         this ITransaction transaction, TikvBytes key, T value, CancellationToken cancellationToken = default) =>
         transaction.InsertAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
+
+    private static async Task<string?> GetAndDecodeAsync(IKeyReader reader, TikvBytes key, CancellationToken cancellationToken) =>
+        await reader.GetAsync(key, cancellationToken).ConfigureAwait(false) is { } value ? Encoding.UTF8.GetString(value) : null;
 }

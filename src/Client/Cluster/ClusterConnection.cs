@@ -82,11 +82,16 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     /// <summary>Starts a call, and connects within its time limit if necessary.</summary>
     /// <inheritdoc cref="OpenAsync" path="/exception"/>
-    public async ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellation)
+    public ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellation)
     {
         var call = Start(operation, kind, cancellation);
-        await ConnectAsync(call).ConfigureAwait(false);
-        return call;
+        return _parts is null ? ConnectFirstAsync(call) : new(call);
+
+        async ValueTask<Call> ConnectFirstAsync(Call call)
+        {
+            await ConnectAsync(call).ConfigureAwait(false);
+            return call;
+        }
     }
 
     /// <summary>
