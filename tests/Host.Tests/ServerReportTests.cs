@@ -20,6 +20,7 @@ public sealed class ServerReportTests(ITestOutputHelper print)
         await using (var tikv = await server.ConnectAsync())
         {
             var report = Assert.Single((await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes);
+            Assert.Equal("", report.Error);
             Assert.Equal(
                 [
                     ("tikv.monitoring.log-format", "command line"), ("tikv.store.appliers", "command line"),
