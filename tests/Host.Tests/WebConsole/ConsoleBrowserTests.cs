@@ -206,10 +206,34 @@ public sealed class ConsoleBrowserTests
                 var violations = (await browser.Page.RunAxe()).Violations.Select(v => $"{v.Help}: {v.Nodes[0].Html}").ToList();
                 Assert.True(violations.Count == 0, $"{url}, {scheme}:\n{string.Join('\n', violations)}");
                 Assert.True(await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth") <= width, $"{url} is too wide");
+                var hidden = await browser.Page.Locator(".records td").EvaluateAllAsync<string[]>(
+                    "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => cell.innerText)");
+                Assert.True(hidden.Length == 0, $"{url} hides cells at a width of {width}: {string.Join(", ", hidden)}");
             }
         }
 
         Assert.Empty(foreign);
+    }
+
+    [Fact]
+    public async Task Search_for_keys_stops_after_many_empty_regions_and_can_be_continued()
+    {
+        await using var playground = await StartAsync("--stores 1");
+        await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
+        await client.Raw.PutAsync("k099", "first-after-the-stop");
+        await client.Admin.SplitRegionsAsync([.. Enumerable.Range(0, 120).Select(i => (TikvBytes)$"k{i:000}")], Protocol.KeyKind.Raw);
+        await Eventually.TrueAsync(
+            async () => (await client.Monitoring.GetReportAsync()).Regions is { Regions: > 120, CoversAllKeys: true },
+            "PD knows all regions");
+        using var http = new HttpClient { BaseAddress = new Uri(playground.Management) };
+
+        var first = await http.GetStringAsync("/data");
+        Assert.Contains("no raw keys in these regions", first);
+        Assert.Contains("/data?from=k099", first);
+        var second = await http.GetStringAsync("/data?from=k099");
+        Assert.Contains("first-after-the-stop", second);
+        Assert.DoesNotContain("has stopped", second);
+        Assert.DoesNotContain("has stopped", await http.GetStringAsync("/data?prefix=k00"));
     }
 
     [Fact]
