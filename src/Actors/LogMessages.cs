@@ -199,6 +199,24 @@ internal static class LogMessages
     public static void ReplicasNotEqual(this ILoggingAdapter log, ulong regionId, string finding, string remedy) =>
         log.Error("TKA450 Region {RegionId} has failed a verification, because {Finding}. {Remedy}", regionId, finding, remedy);
 
+    public static void BackupStarted(this ILoggingAdapter log, string name, string location) =>
+        log.Info("TKA460 Making the scheduled backup {Backup} in {Location}", name, location);
+
+    public static void BackupCompleted(this ILoggingAdapter log, string name, long keys, long bytes) =>
+        log.Info("TKA461 The scheduled backup {Backup} is complete: {KeyCount} keys in {Bytes} bytes", name, keys, bytes);
+
+    public static void BackupFailed(this ILoggingAdapter log, string name, string reason) =>
+        log.Warning("TKA462 An attempt at the scheduled backup {Backup} failed: {Reason}", name, reason);
+
+    public static void OldBackupsRemain(this ILoggingAdapter log, string name, string reason) =>
+        log.Warning("TKA463 The scheduled backup {Backup} is complete, but {Reason}", name, reason);
+
+    public static void ImportFinished(this ILoggingAdapter log, ulong id, string state) =>
+        log.Info("TKA464 Opened the keys of the {State} import {ImportId}, which its client had not ended", state, id);
+
+    public static void ImportNotFinished(this ILoggingAdapter log, ulong id, string reason) =>
+        log.Warning("TKA465 Cannot open the keys of import {ImportId} yet: {Reason}", id, reason);
+
     public static void ReplicasEqualAgain(this ILoggingAdapter log, ulong regionId) =>
         log.Warning("TKA451 Region {RegionId} has passed a verification: its replicas are equal again", regionId);
 

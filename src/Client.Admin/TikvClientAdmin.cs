@@ -11,5 +11,8 @@ public static class TikvClientAdmin
 
         /// <summary>Reads the cluster's health, recent figures, events and heat map.</summary>
         public MonitoringApi Monitoring => new(client.Cluster);
+
+        /// <summary>Manages the schedules by which PD makes backups.</summary>
+        public BackupScheduleApi BackupSchedules => new(client.Cluster);
     }
 }

@@ -73,6 +73,7 @@ internal sealed class PdState
     private readonly GcPlanner _gc;
     private readonly UnsafeRecovery _recovery;
     private readonly StateReset _reset;
+    private readonly BackupScheduler _backups;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
     /// <param name="metaMembers">Returns the current members of the meta group.</param>
@@ -177,6 +178,10 @@ internal sealed class PdState
         On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
         On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
 
+        _backups = new BackupScheduler(_cluster, _keyspaces);
+        On<AddBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Add);
+        On<ChangeBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Update);
+        On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(Needs.Bootstrap, _backups.List);
         On<BeginImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Begin);
         On<AdvanceImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Advance);
         On<EndImportRequest, ImportResponse>(Needs.Bootstrap, _imports.End);
@@ -245,6 +250,9 @@ internal sealed class PdState
         {
             BeginGc => _gc.BeginRun(_stores.Uptime(now), wall),
             GcEnded ended => _gc.EndRun(ended),
+            BackupProgressed progressed => _backups.NoteProgress(progressed),
+            // No event may follow the release. The next incarnation resumes the backup, or finds it complete.
+            BackupEnded ended => IsServing ? _backups.EndAttempt(ended, wall) : PdDecision.Reply(_cluster.OkHeader()),
             _ => _handlers.GetValueOrDefault(command.GetType())?.Invoke(command, now, wall),
         };
     }
@@ -339,7 +347,7 @@ internal sealed class PdState
 
     // ---- Scheduling
 
-    /// <summary>Checks some regions, and runs the schedulers and verifications that are due.</summary>
+    /// <summary>Checks some regions, and runs the schedulers, verifications and backups that are due.</summary>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
     /// <returns>The events to persist before the steps from <see cref="TakePushes"/> are sent.</returns>
     public IReadOnlyList<IMessage> Schedule(TimeSpan now, long wall, Random random)
@@ -349,11 +357,16 @@ internal sealed class PdState
         _removal.Watch(now);
         var events = new List<IMessage>(_coordinator.Run(now, wall, _recovery.IsUnderWay(now), random));
         _verifications.Run(events, now, wall);
+        _backups.BeginDue(events, wall);
         return events;
     }
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>
     public IReadOnlyList<PdPush> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
+
+    /// <summary>Returns the work on backups and imports that PD's node has to start or stop now.</summary>
+    public IReadOnlyList<BackupOrder> TakeBackupOrders(long wall) =>
+        IsServing ? [.. _backups.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
 
     /// <inheritdoc cref="ReplicaHealth.DifferentRegions"/>
     public int InconsistentRegions => _health.DifferentRegions;
@@ -438,6 +451,9 @@ internal sealed class PdState
             case ImportChanged changed:
                 _imports.Apply(changed);
                 break;
+            case BackupScheduleChanged changed:
+                _backups.Apply(changed);
+                break;
             default:
                 throw new InvalidOperationException(
                     $"unknown placement event {@event.GetType().Name}: was the journal written by a newer version?");
@@ -474,6 +490,7 @@ internal sealed class PdState
         PlacementRules = { _placement.All },
         Verdicts = { _health.Findings },
         Imports = { _imports.All },
+        BackupSchedules = { _backups.All },
     };
 
     public void Restore(PlacementSnapshot snapshot)
@@ -501,6 +518,8 @@ internal sealed class PdState
             _health.Apply(verdict);
         foreach (var import in snapshot.Imports)
             _imports.Apply(new ImportChanged { Id = import.Id, Import = import });
+        foreach (var schedule in snapshot.BackupSchedules)
+            _backups.Apply(new BackupScheduleChanged { Name = schedule.Spec.Name, Record = schedule });
         _settings.Refresh();
         _patrol.Restart();
     }

@@ -123,3 +123,13 @@ public sealed partial class ListImportsResponse : IPdResponse;
 public sealed partial class RaiseTimestampsRequest : IPdRequest;
 
 public sealed partial class RaiseTimestampsResponse : IPdResponse;
+
+public sealed partial class AddBackupScheduleRequest : IPdRequest;
+
+public sealed partial class BackupScheduleResponse : IPdResponse;
+
+public sealed partial class ChangeBackupScheduleRequest : IPdRequest;
+
+public sealed partial class ListBackupSchedulesRequest : IPdRequest;
+
+public sealed partial class ListBackupSchedulesResponse : IPdResponse;

@@ -4,6 +4,7 @@ using Akka.Event;
 using Akka.Pattern;
 using Akka.Persistence;
 using Google.Protobuf;
+using TiKvActors.Actors.Backups;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Meta;
 using TiKvActors.Placement;
@@ -99,6 +100,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly PdMetrics _metrics;
+    private IActorRef? _backupRunner;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
@@ -247,6 +249,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case Schedule:
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
+                SendBackupOrders();
                 _events.NoteStores(_state.StoreConditionsAt(_clock.Now));
                 break;
             case Continue { Rest: var rest }:
@@ -325,6 +328,12 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         foreach (var push in _state.TakePushes())
             Context.ActorSelection(NodePaths.UserActor(Context.System, push.Address, NodePaths.StoreName)).Tell(push.Steps, Self);
+    }
+
+    private void SendBackupOrders()
+    {
+        foreach (var order in _state.TakeBackupOrders(Time))
+            (_backupRunner ??= Context.ActorOf(BackupRunner.Props(), "backups")).Tell(order);
     }
 
     private void NoteOperators()

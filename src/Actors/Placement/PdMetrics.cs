@@ -51,6 +51,7 @@ internal sealed class PdMetrics : IDisposable
     private volatile GetStoreStatusResponse? _stores;
     private volatile CheckRegionsResponse? _regions;
     private volatile GetGCStateResponse? _gc;
+    private volatile ListBackupSchedulesResponse? _backups;
 
     /// <param name="address">host:port of PD's node.</param>
     public PdMetrics(string address, PdState state)
@@ -73,6 +74,15 @@ internal sealed class PdMetrics : IDisposable
             "pd.gc.safepoint_age_seconds", "How far the GC safe point is behind PD's time; 0 until there is one",
             () => FromGc(gc => [new(AgeOfSafePoint(gc))]));
         _metrics.Gauge("pd.gc.barriers", "Barriers that keep old versions", () => FromGc(gc => [new(gc.GcState.GcBarriers.Count)]));
+        _metrics.Gauge(
+            "pd.backup.age_seconds", "The age of a schedule's last good backup, or of the schedule if it has none",
+            () => BySchedule((s, now) => Math.Max(0, now - (s.Record.LastGood?.StartedAt ?? s.Record.AddedAt)) / 1000.0));
+        _metrics.Gauge(
+            "pd.backup.overdue", "1 if a backup was still not complete when the next one became due",
+            () => BySchedule((s, _) => s.IsOverdue ? 1 : 0));
+        _metrics.Gauge(
+            "pd.backup.failures", "Failed attempts since a schedule's last good backup; 0 while it is paused",
+            () => BySchedule((s, _) => s.Record.IsPaused ? 0 : s.Record.Failures));
         _metrics.Gauge("tikv.pd.inconsistent_regions", "Regions whose replicas differ", () => state.InconsistentRegions);
         _metrics.Counter(
             "tikv.pd.verifications", "Comparisons of a region in which all replicas took part", () => state.CompletedVerifications);
@@ -91,6 +101,8 @@ internal sealed class PdMetrics : IDisposable
     public void Update(CheckRegionsResponse regions) => _regions = regions;
 
     public void Update(GetGCStateResponse gc) => _gc = gc;
+
+    public void Update(ListBackupSchedulesResponse backups) => _backups = backups;
 
     public void Dispose() => _metrics.Dispose();
 
@@ -116,6 +128,9 @@ internal sealed class PdMetrics : IDisposable
 
     private IEnumerable<Sample> RegionStatus() => _regions is not { Problems: var found } ? [] :
         _problems.Select(p => new Sample(found.FirstOrDefault(count => count.Problem == p.Problem)?.Regions ?? 0, ("type", p.Type)));
+
+    private IEnumerable<Sample> BySchedule(Func<BackupScheduleStatus, long, double> read) => _backups is not { } backups ? [] :
+        backups.Schedules.Select(s => new Sample(read(s, backups.NowMillis), ("schedule", s.Record.Spec.Name)));
 
     private Sample[] FromGc(Func<GetGCStateResponse, Sample[]> read) => _gc is { } gc ? read(gc) : [];
 

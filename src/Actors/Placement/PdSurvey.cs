@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// Asks its parent, PD, for the state of stores, regions and safe points, for <see cref="PdMetrics"/>. So PD's work doesn't depend on how
-/// often the metrics are read. PD checks the regions in slices, and issues timestamps in between.
+/// Asks its parent, PD, for the state of stores, regions, safe points and backups, for <see cref="PdMetrics"/>. So PD's work doesn't depend
+/// on how often the metrics are read. PD checks the regions in slices, and issues timestamps in between.
 /// </summary>
 internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActor, IWithTimers
 {
@@ -34,6 +34,7 @@ internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActo
                 var header = new RequestHeader { ClusterId = clusterId };
                 Context.Parent.Tell(new GetStoreStatusRequest { Header = header });
                 Context.Parent.Tell(new GetGCStateRequest { Header = header });
+                Context.Parent.Tell(new ListBackupSchedulesRequest { Header = header });
                 Context.Parent.Tell(new CheckRegionsRequest { Header = header });
                 Timers.StartSingleTimer(nameof(Poll), Poll.Instance, _interval);
                 break;
@@ -48,6 +49,9 @@ internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActo
                 break;
             case CheckRegionsResponse regions:
                 metrics.Update(regions);
+                break;
+            case ListBackupSchedulesResponse backups:
+                metrics.Update(backups);
                 break;
             default:
                 Unhandled(message);

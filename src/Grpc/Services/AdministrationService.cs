@@ -90,6 +90,15 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<RaiseTimestampsResponse> RaiseTimestamps(RaiseTimestampsRequest request, ServerCallContext context) =>
         actors.AskPdAsync<RaiseTimestampsResponse>(request, context);
 
+    public override Task<BackupScheduleResponse> AddBackupSchedule(AddBackupScheduleRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<BackupScheduleResponse>(request, context);
+
+    public override Task<BackupScheduleResponse> ChangeBackupSchedule(ChangeBackupScheduleRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<BackupScheduleResponse>(request, context);
+
+    public override Task<ListBackupSchedulesResponse> ListBackupSchedules(ListBackupSchedulesRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ListBackupSchedulesResponse>(request, context);
+
     public override Task<StoreStatistics> GetStoreStatistics(StoreStatisticsRequest request, ServerCallContext context) =>
         AskStoreAsync<StoreStatistics>(request.StoreId, "store", request, context);
 

@@ -29,7 +29,8 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 
     /// <param name="CheckedAt">When PD was asked for <paramref name="Regions"/>, as a timestamp of the clock.</param>
     private sealed record PdAnswer(
-        GetClusterIdentityResponse Identity, GetStoreStatusResponse Status, CheckRegionsResponse Regions, long CheckedAt);
+        GetClusterIdentityResponse Identity, GetStoreStatusResponse Status, CheckRegionsResponse Regions, long CheckedAt,
+        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports);
 
     /// <summary>Returns what has answered within 1.5 s. The report says what is missing.</summary>
     public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
@@ -64,6 +65,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         {
             (report.Identity, report.Replication, report.Regions) = (pd.Identity, pd.Status.Replication, pd.Regions.Clone());
             report.Regions.VoterSets.Clear();
+            (report.BackupSchedules, report.Imports) = (pd.Schedules, pd.Imports);
             report.Stores.AddRange(WithoutTombstones(pd));
         }
 
@@ -125,14 +127,21 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 
         var recent = _last is { } last && clock.GetElapsedTime(last.CheckedAt) < ReuseOf(last.Regions) ? last : null;
         var askingStatus = AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest(), clusterId);
+        var askingSchedules = AskAsync<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest(), clusterId);
+        var askingImports = AskAsync<ListImportsResponse>(new ListImportsRequest(), clusterId);
         var regions = recent?.Regions
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId).ConfigureAwait(false);
         var status = await askingStatus.ConfigureAwait(false);
+        var (schedules, imports) = (await askingSchedules.ConfigureAwait(false), await askingImports.ConfigureAwait(false));
         if (status is not { Header.Error: null })
             return Failed(status);
         if (regions is not { Header.Error: null })
             return Failed(regions);
-        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began), "");
+        if (schedules is not { Header.Error: null })
+            return Failed(schedules);
+        if (imports is not { Header.Error: null })
+            return Failed(imports);
+        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began, schedules, imports), "");
 
         Task<T?> AskAsync<T>(IPdRequest request, ulong clusterId)
             where T : class

@@ -14,7 +14,11 @@ internal sealed class ImportTable
     /// <summary>The maximum size of all records together. They have to fit into one response.</summary>
     private const int MaxBytes = 1 << 20;
 
+    /// <summary>How long a client has to end its import once that is decided, and how often PD tries afterwards.</summary>
+    private const long FinishMillis = 10_000;
+
     private readonly SortedDictionary<ulong, Import> _imports = [];
+    private long _nextFinish;
 
     /// <summary>The imports, ascending by id.</summary>
     public IReadOnlyCollection<Import> All => _imports.Values;
@@ -102,6 +106,17 @@ internal sealed class ImportTable
 
         call.Response.Import = import;
         call.Fail(ErrorType.InvalidValue, $"import {import.Id} cannot end before it is committed or aborted");
+    }
+
+    /// <summary>Returns orders for the imports that are committed or aborted, but that their client has not ended.</summary>
+    public IReadOnlyList<BackupOrder> TakeOrders(long wall)
+    {
+        if (wall < _nextFinish)
+            return [];
+        var orders = All.Where(i => IsDecided(i) && wall - i.ChangedAt >= FinishMillis).Select(i => new FinishImport(i)).ToList();
+        if (orders.Count > 0)
+            _nextFinish = wall + FinishMillis;
+        return orders;
     }
 
     public void Apply(ImportChanged changed)

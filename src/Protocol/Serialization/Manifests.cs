@@ -222,6 +222,11 @@ public static class Manifests
         ("pMLr", ListImportsResponse.Descriptor),
         ("pRT", RaiseTimestampsRequest.Descriptor),
         ("pRTr", RaiseTimestampsResponse.Descriptor),
+        ("pBA", AddBackupScheduleRequest.Descriptor),
+        ("pBAr", BackupScheduleResponse.Descriptor),
+        ("pBC", ChangeBackupScheduleRequest.Descriptor),
+        ("pBL", ListBackupSchedulesRequest.Descriptor),
+        ("pBLr", ListBackupSchedulesResponse.Descriptor),
 
         ("sRB", StoreRaftBatch.Descriptor),
         ("sSC", SnapshotChunkRequest.Descriptor),
@@ -308,6 +313,7 @@ public static class Manifests
         ("dVC", VerdictChanged.Descriptor),
         ("dPR", PlacementRuleChanged.Descriptor),
         ("dIM", ImportChanged.Descriptor),
+        ("dBS", BackupScheduleChanged.Descriptor),
     ];
 
     private static readonly FrozenDictionary<Type, string> ByType = All.ToFrozenDictionary(row => row.Message.ClrType, row => row.Manifest);

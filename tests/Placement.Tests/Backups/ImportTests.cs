@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Backups;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using static TiKvActors.Protocol.ImportState;
@@ -64,6 +65,29 @@ public sealed class ImportTests
         Assert.All([End(), End(), Advance(Aborted)], r => Assert.True(r is { Header.Error: null, Import: null }));
         _pd.Restart(fromSnapshot);
         Assert.Empty(List());
+    }
+
+    [Theory]
+    [InlineData(Committed)]
+    [InlineData(Aborted)]
+    public void PD_finishes_a_decided_import_that_its_client_does_not_end(ImportState decision)
+    {
+        Begin(1, "a", "b");
+        Advance(Writing);
+        Assert.Empty(OrdersAfter(3600));
+        var order = new FinishImport(Advance(decision).Import);
+        Assert.Empty(OrdersAfter(9));
+        Assert.Equal([order], OrdersAfter(1));
+        Assert.Empty(OrdersAfter(9));
+        Assert.Equal([order], OrdersAfter(1));
+        End();
+        Assert.Empty(OrdersAfter(10));
+    }
+
+    private IReadOnlyList<BackupOrder> OrdersAfter(int seconds)
+    {
+        _pd.Time += TimeSpan.FromSeconds(seconds);
+        return _pd.State.TakeBackupOrders(_pd.Wall);
     }
 
     private ImportResponse Begin(ulong id, string start, string end, KeyKind kind = KeyKind.Transactional)

@@ -1,0 +1,46 @@
+using TiKvActors.Placement.Backups;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Backups;
+
+/// <summary>One attempt at a scheduled backup: it deletes abandoned backups, makes the new one, and then deletes expired ones.</summary>
+internal sealed class BackupAttempt(IBackupClient client, StartBackup order, CancellationToken cancellationToken)
+{
+    private string? _deletionError;
+
+    /// <returns>The outcome for <see cref="BackupEnded"/>.</returns>
+    public async Task<BackupRun> RunAsync(Action<BackupRunProgress> report)
+    {
+        var stored = await client.ListAsync(order.Spec.Location, cancellationToken).ConfigureAwait(false);
+        // Abandoned backups go first, because they may be what fills the disk.
+        await DeleteAsync(order.Series.Abandoned(stored.Where(b => !b.IsComplete).Select(b => b.Name), order.Name)).ConfigureAwait(false);
+        // PD may have moved after the backup was complete, and before it learned of that.
+        var backup = stored.FirstOrDefault(b => b.IsComplete && b.Name == order.Name)
+            ?? await client.CreateAsync(order.Spec, order.Name, report, cancellationToken).ConfigureAwait(false);
+        await DeleteAsync(order.Series.Expired(stored.Where(b => b.IsComplete).Select(b => b.Name), order.Name)).ConfigureAwait(false);
+        return new BackupRun
+        {
+            IsComplete = true,
+            Keys = backup.Keys,
+            Bytes = backup.Bytes,
+            StoredBytes = backup.StoredBytes,
+            Error = _deletionError ?? "",
+        };
+    }
+
+    /// <summary>Deletes what it can. A failure goes into the outcome, but must not prevent new backups.</summary>
+    private async Task DeleteAsync(IEnumerable<string> names)
+    {
+        foreach (var name in names)
+        {
+            try
+            {
+                await client.DeleteAsync(order.Spec.Location, name, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+            {
+                _deletionError ??= $"the old backup {name} was not deleted: {e.Message}";
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+using Akka.Actor;
+using Akka.Event;
+using TiKvActors.Placement.Backups;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Actors.Backups;
+
+/// <summary>
+/// Carries out the <see cref="BackupOrder"/>s of its parent, PD, on the thread pool. It ends with PD's incarnation, and cancels its work.
+/// </summary>
+internal sealed class BackupRunner : UntypedActor
+{
+    private sealed record ImportFinished(Import Import, Exception? Failure);
+
+    private readonly IBackupClient? _client = NodeBackups.Get(Context.System).Client;
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly Dictionary<string, CancellationTokenSource> _backups = [];
+    private readonly Dictionary<ulong, CancellationTokenSource> _imports = [];
+
+    private IBackupClient Client =>
+        _client ?? throw new InvalidOperationException("the node that runs PD has no ports for clients (tikv.grpc.enabled)");
+
+    public static Props Props() => Akka.Actor.Props.Create(() => new BackupRunner());
+
+    protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case StartBackup order:
+                Start(order);
+                break;
+            case StopBackup order:
+                _ = _backups.GetValueOrDefault(order.Name)?.CancelAsync();
+                break;
+            case BackupEnded ended:
+                End(ended);
+                break;
+            case FinishImport { Import: var import }:
+                if (!_imports.ContainsKey(import.Id))
+                    Finish(import);
+                break;
+            case ImportFinished { Import: var import, Failure: var failure }:
+                _imports.Remove(import.Id);
+                if (failure is null)
+                    _log.ImportFinished(import.Id, import.State == ImportState.Committed ? "committed" : "aborted");
+                else
+                    _log.ImportNotFinished(import.Id, failure.Message);
+                break;
+            case ResponseHeader:
+                // PD acknowledges a report.
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    // Cancel would run the work's continuations on this actor's thread.
+    protected override void PostStop()
+    {
+        foreach (var work in _backups.Values.Concat(_imports.Values))
+            _ = work.CancelAsync();
+    }
+
+    private void Start(StartBackup order)
+    {
+        _log.BackupStarted(order.Name, order.Spec.Location);
+        var (pd, self, stop) = (Context.Parent, Self, _backups[order.Name] = new CancellationTokenSource());
+        Task.Run(() => new BackupAttempt(Client, order, stop.Token).RunAsync(Report)).PipeTo(
+            Self,
+            success: outcome => new BackupEnded(order.Name, outcome),
+            failure: e => new BackupEnded(order.Name, new BackupRun { Error = e.Message }));
+
+        void Report(BackupRunProgress progress) => pd.Tell(new BackupProgressed(order.Name, progress), self);
+    }
+
+    private void End(BackupEnded ended)
+    {
+        var (name, outcome) = ended;
+        var wasStopped = _backups.Remove(name, out var stop) && stop.IsCancellationRequested;
+        if (outcome.IsComplete)
+            _log.BackupCompleted(name, outcome.Keys, outcome.StoredBytes);
+        else if (!wasStopped)
+            _log.BackupFailed(name, outcome.Error);
+        if (outcome is { IsComplete: true, Error.Length: > 0 })
+            _log.OldBackupsRemain(name, outcome.Error);
+        Context.Parent.Tell(ended);
+    }
+
+    private void Finish(Import import)
+    {
+        var stop = _imports[import.Id] = new CancellationTokenSource();
+        Task.Run(() => Client.FinishImportAsync(import, stop.Token))
+            .PipeTo(Self, success: () => new ImportFinished(import, null), failure: e => new ImportFinished(import, e));
+    }
+}

@@ -1,0 +1,37 @@
+using Akka.Actor;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Backups;
+
+/// <summary>A backup in a location. An unfinished one has no sizes.</summary>
+public sealed record StoredBackup(string Name, bool IsComplete, long Keys = 0, long Bytes = 0, long StoredBytes = 0);
+
+/// <summary>The calls of the backup library that PD needs. The node's host implements them, because they need a client.</summary>
+public interface IBackupClient
+{
+    /// <summary>Lists the backups in a location, without damaged ones.</summary>
+    Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken);
+
+    /// <summary>Makes a backup, or resumes the unfinished one of this name.</summary>
+    Task<StoredBackup> CreateAsync(
+        BackupScheduleSpec spec, string name, Action<BackupRunProgress> report, CancellationToken cancellationToken);
+
+    Task DeleteAsync(string location, string name, CancellationToken cancellationToken);
+
+    /// <summary>Opens the ranges of an import that is committed or aborted, and ends it.</summary>
+    Task FinishImportAsync(Import import, CancellationToken cancellationToken);
+}
+
+/// <summary>Holds the <see cref="IBackupClient"/> of an actor system.</summary>
+public sealed class NodeBackups : IExtension
+{
+    /// <summary>Set before the node starts. Null if the node has no ports for clients.</summary>
+    public IBackupClient? Client { get; set; }
+
+    public static NodeBackups Get(ActorSystem system) => system.WithExtension<NodeBackups, Provider>();
+
+    private sealed class Provider : ExtensionIdProvider<NodeBackups>
+    {
+        public override NodeBackups CreateExtension(ExtendedActorSystem system) => new();
+    }
+}

@@ -1,0 +1,54 @@
+using System.Text.RegularExpressions;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Placement.Backups;
+
+/// <summary>Checks a new schedule. A refusal never repeats the location or the key's source, which may contain a secret.</summary>
+internal static partial class BackupScheduleValidation
+{
+    private const int MaxBytes = 4096;
+    private const long MaxKeepMillis = 36_500 * TimeSpan.MillisecondsPerDay;
+
+    public static string? WhyInvalid(BackupScheduleSpec? spec, long wall)
+    {
+        if (spec is null || !Name().IsMatch(spec.Name))
+            return "the name of a backup schedule must have 1 to 40 letters, digits, - and _, and begin with a letter or a digit";
+        if (spec.CalculateSize() > MaxBytes)
+            return $"a backup schedule may have at most {MaxBytes} bytes";
+        if (spec.KeepCount < 0 || spec.KeepMillis < 0 || spec.BytesPerSecond < 0)
+            return "the retention and the rate must not be negative";
+        if (spec.KeepMillis > MaxKeepMillis)
+            return "the retention must be less than 100 years";
+        return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec) ?? CronTimes.WhyInvalid(spec.Cron, wall);
+    }
+
+    private static string? WhyInvalidLocation(string location)
+    {
+        if (!location.StartsWith("s3://", StringComparison.Ordinal))
+            return IsAbsolutePath(location) ? null : "the location must be s3://BUCKET/PREFIX, or the absolute path of a folder";
+        return S3Url().IsMatch(Uri.UnescapeDataString(location)) ? null
+            : "the location must be s3://BUCKET/PREFIX, with no parameters but endpoint=URL and region=REGION, and without credentials: "
+                + "the PD nodes read those from their environment";
+    }
+
+    private static string? WhyInvalidKey(BackupScheduleSpec spec) => (spec.KeyFile, spec.KeyVariable) switch
+    {
+        ("", "") => null,
+        (var file, "") => IsAbsolutePath(file) ? null : "the file of the encryption key must be an absolute path",
+        ("", var variable) => Variable().IsMatch(variable) ? null : "give the name of the encryption key's variable, not its value",
+        _ => "the encryption key comes from a file or from a variable, not from both",
+    };
+
+    private static bool IsAbsolutePath(string path) =>
+        Path.IsPathFullyQualified(path) && !path.Contains("://", StringComparison.Ordinal) && !path.Any(char.IsControl);
+
+    [GeneratedRegex(@"^[A-Za-z0-9][A-Za-z0-9_-]{0,39}\z")]
+    private static partial Regex Name();
+
+    /// <summary>Matches names that are too short to be a key, which has 64 digits.</summary>
+    [GeneratedRegex(@"^[A-Za-z_][A-Za-z0-9_]{0,62}\z")]
+    private static partial Regex Variable();
+
+    [GeneratedRegex(@"^s3://[\w.-]+(/[^?#@&\p{Cc}]*)?(\?((endpoint=https?://[^?#@&\s]+|region=[\w-]+)(&|\z))+)?\z")]
+    private static partial Regex S3Url();
+}

@@ -1,0 +1,218 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
+using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
+using State = TiKvActors.Protocol.BackupScheduleStatus.Types.State;
+
+namespace TiKvActors.Placement.Backups;
+
+/// <summary>
+/// Keeps the backup schedules, and decides when their backups begin, are retried, and are given up. A backup's name is durable before its
+/// first attempt, so the next incarnation of PD resumes it. Records are replaced, not changed, so responses may share them.
+/// </summary>
+internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspaces)
+{
+    private const int MaxSchedules = 64;
+    private const int MaxRunning = 2;
+    private const int MaxHistory = 10;
+    private const int MaxErrorLength = 500;
+
+    /// <summary>After this many failures a new backup replaces the current one, whose own files may be the cause.</summary>
+    private const int MaxAttempts = 5;
+
+    private const long FirstBackoffMillis = 5_000;
+    private const long MaxBackoffMillis = 600_000;
+
+    /// <summary>The time that a backup may take without being overdue, however often its schedule is due.</summary>
+    private const long GraceMillis = 600_000;
+
+    private readonly SortedDictionary<string, BackupScheduleRecord> _schedules = new(StringComparer.Ordinal);
+
+    /// <summary>The attempts that run on this incarnation's node, by the name of their backup. Not durable.</summary>
+    private readonly Dictionary<string, BackupRunProgress> _running = [];
+
+    public IReadOnlyCollection<BackupScheduleRecord> All => _schedules.Values;
+
+    public void List(ListBackupSchedulesRequest request, PdCall<ListBackupSchedulesResponse> call)
+    {
+        call.Response.Schedules.AddRange(All.Select(schedule => StatusOf(schedule, call.Wall)));
+        call.Response.NowMillis = call.Wall;
+    }
+
+    public void Add(AddBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
+    {
+        var spec = request.Spec;
+        if (BackupScheduleValidation.WhyInvalid(spec, call.Wall) is { } why)
+            call.Fail(ErrorType.InvalidValue, why);
+        else if (spec.Keyspace.Length > 0 && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null))
+            call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {spec.Keyspace}");
+        else if (_schedules.TryGetValue(spec.Name, out var existing) && existing.Spec.Equals(spec))
+            call.Response.Schedule = StatusOf(existing, call.Wall);
+        else if (existing is not null)
+            call.Fail(ErrorType.DuplicatedEntry, $"backup schedule {spec.Name} exists already: to change it, remove it and add it again");
+        else if (_schedules.Count >= MaxSchedules)
+            call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxSchedules} backup schedules");
+        else
+            Record(new BackupScheduleRecord { Spec = spec, AddedAt = call.Wall, NextAt = CronTimes.Next(spec.Cron, call.Wall) }, call);
+    }
+
+    public void Update(ChangeBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
+    {
+        if (_schedules.GetValueOrDefault(request.Name)?.Clone() is not { } schedule)
+        {
+            call.Fail(ErrorType.EntryNotFound, $"there is no backup schedule named {request.Name}");
+            return;
+        }
+
+        switch (request.Change)
+        {
+            case Change.Run:
+                schedule.RetryAt = 0;
+                if (schedule.Current is null)
+                    BeginRun(schedule, call.Wall);
+                break;
+            case Change.Pause:
+                schedule.IsPaused = true;
+                schedule.Current?.Error = "the schedule was paused";
+                EndRun(schedule, call.Wall);
+                break;
+            case Change.Resume:
+                if (schedule.IsPaused)
+                    (schedule.IsPaused, schedule.ResumedAt, schedule.RetryAt) = (false, call.Wall, 0);
+                break;
+            case Change.Remove:
+                call.Events.Add(new BackupScheduleChanged { Name = request.Name });
+                return;
+            default:
+                call.Fail(ErrorType.InvalidValue, $"{(int)request.Change} is not a change of a backup schedule");
+                return;
+        }
+
+        Record(schedule, call);
+    }
+
+    /// <summary>Begins the backups that are due. One backup makes up for all that a schedule has missed.</summary>
+    public void BeginDue(List<IMessage> events, long wall)
+    {
+        foreach (var schedule in All.Where(s => IsDue(s, wall)).Select(s => s.Clone()))
+        {
+            BeginRun(schedule, wall);
+            events.Add(EventOf(schedule));
+        }
+    }
+
+    /// <summary>Returns the attempts that the node has to stop, and those that it has to start.</summary>
+    public IReadOnlyList<BackupOrder> TakeOrders(long wall)
+    {
+        List<BackupOrder> orders = [.. _running.Keys.Where(name => OwnerOf(name) is null).Select(name => new StopBackup(name))];
+        var waiting = All.Where(s => s.Current is { } run && !_running.ContainsKey(run.Name) && wall >= s.RetryAt);
+        foreach (var schedule in waiting.OrderBy(s => Math.Max(s.Current.StartedAt, s.RetryAt)).Take(MaxRunning - _running.Count))
+        {
+            _running.Add(schedule.Current.Name, new BackupRunProgress());
+            orders.Add(new StartBackup(schedule.Current.Name, schedule.Spec, new BackupSeries(cluster.Id, schedule.Spec)));
+        }
+
+        return orders;
+    }
+
+    public PdDecision NoteProgress(BackupProgressed report)
+    {
+        if (_running.ContainsKey(report.Name))
+            _running[report.Name] = report.Progress;
+        return PdDecision.Reply(cluster.OkHeader());
+    }
+
+    public PdDecision EndAttempt(BackupEnded report, long wall)
+    {
+        if (!_running.Remove(report.Name) || OwnerOf(report.Name)?.Clone() is not { Current: var run } schedule)
+            return PdDecision.Reply(cluster.OkHeader());
+        run.MergeFrom(report.Outcome);
+        run.Error = string.Concat(report.Outcome.Error.EnumerateRunes().Take(MaxErrorLength));
+        if (run.IsComplete)
+        {
+            (schedule.LastGood, schedule.Failures, schedule.LastError, schedule.RetryAt) = (run, 0, "", 0);
+        }
+        else
+        {
+            schedule.RetryAt = wall + (long)Math.Min(FirstBackoffMillis * Math.Pow(2, schedule.Failures), MaxBackoffMillis);
+            schedule.LastError = run.Error;
+            schedule.Failures++;
+            run.FailedAttempts++;
+        }
+
+        // A failed backup also gives way to the next one, which has newer data.
+        if (run.IsComplete || run.FailedAttempts >= MaxAttempts || schedule.RetryAt >= schedule.NextAt)
+            EndRun(schedule, wall);
+        return new PdDecision(cluster.OkHeader(), [EventOf(schedule)]);
+    }
+
+    public void Apply(BackupScheduleChanged changed)
+    {
+        if (changed.Record is { } schedule)
+            _schedules[changed.Name] = schedule;
+        else
+            _schedules.Remove(changed.Name);
+    }
+
+    private static bool IsDue(BackupScheduleRecord schedule, long wall) =>
+        schedule is { IsPaused: false, Current: null } && wall >= (schedule.Failures > 0 ? schedule.RetryAt : schedule.NextAt);
+
+    private static bool IsOverdue(BackupScheduleRecord schedule, long wall)
+    {
+        var due = CronTimes.Next(schedule.Spec.Cron, Math.Max(schedule.LastGood?.StartedAt ?? schedule.AddedAt, schedule.ResumedAt));
+        return !schedule.IsPaused && wall >= Math.Max(CronTimes.Next(schedule.Spec.Cron, due), due + GraceMillis);
+    }
+
+    private void BeginRun(BackupScheduleRecord schedule, long wall)
+    {
+        // Names have whole seconds. They must ascend even if the clock of a new PD node is behind.
+        var start = schedule.History is [var last, ..] ? Math.Max(wall, ((last.StartedAt / 1000) + 1) * 1000) : wall;
+        schedule.Current = new BackupRun { Name = new BackupSeries(cluster.Id, schedule.Spec).NameAt(start), StartedAt = start };
+        schedule.NextAt = CronTimes.Next(schedule.Spec.Cron, wall);
+    }
+
+    private static void EndRun(BackupScheduleRecord schedule, long wall)
+    {
+        if (schedule.Current is not { } run)
+            return;
+        (run.EndedAt, schedule.Current) = (Math.Max(wall, run.StartedAt), null);
+        schedule.History.Insert(0, run);
+        if (schedule.History.Count > MaxHistory)
+            schedule.History.RemoveAt(MaxHistory);
+    }
+
+    private BackupScheduleRecord? OwnerOf(string backup) => All.FirstOrDefault(schedule => schedule.Current?.Name == backup);
+
+    private void Record(BackupScheduleRecord schedule, PdCall<BackupScheduleResponse> call)
+    {
+        call.Response.Schedule = StatusOf(schedule, call.Wall);
+        call.Events.Add(EventOf(schedule));
+    }
+
+    private static BackupScheduleChanged EventOf(BackupScheduleRecord schedule) => new() { Name = schedule.Spec.Name, Record = schedule };
+
+    private BackupScheduleStatus StatusOf(BackupScheduleRecord schedule, long wall)
+    {
+        var progress = schedule.Current is { } run ? _running.GetValueOrDefault(run.Name) : null;
+        var state = schedule switch
+        {
+            _ when progress is not null => State.Running,
+            { IsPaused: true, Current: null } => State.Paused,
+            { Failures: > 0 } => State.Failing,
+            { Current: not null } => State.Waiting,
+            _ => State.Idle,
+        };
+        return new BackupScheduleStatus
+        {
+            Record = schedule,
+            State = state,
+            Progress = progress,
+            IsOverdue = IsOverdue(schedule, wall),
+            NextAt = state == State.Failing ? Math.Max(schedule.RetryAt, wall) : schedule.IsPaused ? 0 : schedule.NextAt,
+        };
+    }
+}

@@ -1,0 +1,40 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Placement.Backups;
+
+/// <summary>
+/// Names the backups of one schedule, and decides which of them to delete. A name consists of the schedule's name, the time, and a hash of
+/// the cluster and the keyspace. So a schedule recognizes its own backups in a location that others use, too. It looks only at backups
+/// before its current one, so a PD that was superseded deletes nothing that its successor has begun.
+/// </summary>
+internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
+{
+    private const string TimeFormat = "yyyyMMdd-HHmmss";
+
+    private readonly string _tag = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{clusterId}/{spec.Keyspace}")), 0, 4);
+
+    public string NameAt(long wall) =>
+        $"{spec.Name}-{DateTimeOffset.FromUnixTimeMilliseconds(wall).ToString(TimeFormat, CultureInfo.InvariantCulture)}-{_tag}";
+
+    /// <summary>Returns the unfinished backups that the schedule has given up.</summary>
+    public IEnumerable<string> Abandoned(IEnumerable<string> unfinished, string current) => Before(current, unfinished);
+
+    /// <summary>Returns the complete backups that the retention lets go once <paramref name="current"/> is complete, oldest first.</summary>
+    public IEnumerable<string> Expired(IEnumerable<string> complete, string current) => spec is { KeepCount: 0, KeepMillis: 0 }
+        ? []
+        : Before(current, complete).SkipLast(spec.KeepCount - 1).Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);
+
+    private IEnumerable<string> Before(string current, IEnumerable<string> names) =>
+        names.Where(name => TimeOf(name) < TimeOf(current)).Order(StringComparer.Ordinal);
+
+    /// <returns>Null if the backup is not one of this schedule.</returns>
+    private long? TimeOf(string name) =>
+        DateTimeOffset.TryParseExact(
+            name, $"'{spec.Name}-'{TimeFormat}'-{_tag}'", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
+        && NameAt(time.ToUnixTimeMilliseconds()) == name
+            ? time.ToUnixTimeMilliseconds()
+            : null;
+}

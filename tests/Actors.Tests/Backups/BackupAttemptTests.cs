@@ -1,0 +1,73 @@
+using TiKvActors.Actors.Backups;
+using TiKvActors.Placement.Backups;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Tests.Backups;
+
+/// <summary>Tests a schedule that keeps one backup. Its location has a good one and an abandoned one.</summary>
+public sealed class BackupAttemptTests
+{
+    private readonly MemoryLocation _location = new();
+    private readonly StartBackup _order;
+    private readonly StoredBackup _good;
+
+    public BackupAttemptTests()
+    {
+        var spec = new BackupScheduleSpec { Name = "daily", KeepCount = 1 };
+        var series = new BackupSeries(42, spec);
+        (_good, _order) = (new StoredBackup(series.NameAt(1000), IsComplete: true), new StartBackup(series.NameAt(3000), spec, series));
+        _location.Backups.AddRange([_good, new StoredBackup(series.NameAt(2000), IsComplete: false)]);
+    }
+
+    [Fact]
+    public async Task Failed_attempt_deletes_the_abandoned_backup_but_not_the_good_one()
+    {
+        _location.IsFull = true;
+        await Assert.ThrowsAsync<IOException>(RunAsync);
+        Assert.Equal([_good], _location.Backups);
+    }
+
+    [Fact]
+    public async Task Backup_that_the_previous_PD_has_completed_is_not_made_again()
+    {
+        _location.Backups.Add(new StoredBackup(_order.Name, IsComplete: true, Keys: 7));
+        Assert.Equal(new BackupRun { IsComplete = true, Keys = 7 }, await RunAsync());
+        Assert.Equal(_order.Name, Assert.Single(_location.Backups).Name);
+    }
+
+    [Fact]
+    public async Task Failed_deletion_is_reported_and_does_not_prevent_the_backup()
+    {
+        _location.RefusesDeletions = true;
+        var outcome = await RunAsync();
+        Assert.True(outcome.IsComplete);
+        Assert.EndsWith("was not deleted: access denied", outcome.Error);
+    }
+
+    private Task<BackupRun> RunAsync() => new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
+
+    private sealed class MemoryLocation : IBackupClient
+    {
+        public List<StoredBackup> Backups { get; } = [];
+
+        public bool IsFull { get; set; }
+
+        public bool RefusesDeletions { get; set; }
+
+        public Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken) =>
+            Task.FromResult<IReadOnlyList<StoredBackup>>([.. Backups]);
+
+        public Task<StoredBackup> CreateAsync(
+            BackupScheduleSpec spec, string name, Action<BackupRunProgress> report, CancellationToken cancellationToken)
+        {
+            Backups.Add(IsFull ? throw new IOException("disk full") : new StoredBackup(name, IsComplete: true));
+            return Task.FromResult(Backups[^1]);
+        }
+
+        public Task DeleteAsync(string location, string name, CancellationToken cancellationToken) =>
+            RefusesDeletions ? throw new IOException("access denied") : Task.FromResult(Backups.RemoveAll(b => b.Name == name));
+
+        public Task FinishImportAsync(Import import, CancellationToken cancellationToken) =>
+            throw new InvalidOperationException("a backup must not finish an import");
+    }
+}

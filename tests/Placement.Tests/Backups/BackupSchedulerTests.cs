@@ -1,0 +1,183 @@
+using TiKvActors.Placement.Backups;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
+using State = TiKvActors.Protocol.BackupScheduleStatus.Types.State;
+
+namespace TiKvActors.Placement.Tests.Backups;
+
+/// <summary>Tests an hourly schedule that is added at half past midnight.</summary>
+public sealed class BackupSchedulerTests
+{
+    private readonly JournaledPd _pd = new();
+
+    public BackupSchedulerTests() => Assert.Null(Add(s => s.Name = "hourly"));
+
+    private BackupScheduleStatus Status => _pd.Ask<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest()).Schedules[0];
+
+    [Fact]
+    public void Backup_begins_when_it_is_due_and_one_makes_up_for_all_that_were_missed()
+    {
+        var events = _pd.Journal.Count;
+        Assert.Empty(After(minutes: 29));
+        Assert.Equal(events, _pd.Journal.Count);
+        var first = Started(After(minutes: 1));
+        Assert.StartsWith("hourly-20300101-010000-", first);
+        _pd.Process<ResponseHeader>(new BackupProgressed(first, new BackupRunProgress { Keys = 3 }));
+        Assert.Empty(After(minutes: 300));
+        Assert.Equal((State.Running, 3), (Status.State, Status.Progress.Keys));
+        Complete(first);
+        var second = Started(After());
+        Complete(second);
+        Assert.Empty(After());
+        Assert.Equal([second, first], Status.Record.History.Select(run => run.Name));
+        Assert.Equal((State.Idle, second, 7), (Status.State, Status.Record.LastGood.Name, Status.Record.LastGood.Keys));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Next_incarnation_resumes_the_same_backup(bool fromSnapshot)
+    {
+        var name = Started(After(minutes: 30));
+        _pd.Persist([_pd.State.Release()]);
+        Fail(name);
+        _pd.Restart(fromSnapshot);
+        Assert.Equal(name, Started(After()));
+        Assert.Equal(0, Status.Record.Failures);
+    }
+
+    [Fact]
+    public void Failed_backup_is_retried_after_longer_and_longer_pauses_and_then_replaced()
+    {
+        List<string> names = [Started(After(minutes: 30))];
+        foreach (var pause in new[] { 5, 10, 20, 40, 80, 160, 320, 600, 600 })
+        {
+            Fail(names[^1]);
+            Assert.Equal((State.Failing, "disk full", _pd.Wall + (pause * 1000)), (Status.State, Status.Record.LastError, Status.NextAt));
+            Assert.Empty(After(seconds: pause - 1));
+            names.Add(Started(After(seconds: 1)));
+        }
+
+        Assert.Equal([5, 5], names.CountBy(name => name).Select(attempts => attempts.Value));
+        Complete(names[^1]);
+        Assert.True(Status.Record is { Failures: 0, LastError: "", LastGood.Error: "", History: [_, { Error: "disk full" }] });
+    }
+
+    [Fact]
+    public void Schedule_is_overdue_when_a_backup_is_missing_at_the_time_of_the_next()
+    {
+        var name = Started(After(minutes: 89));
+        Assert.False(Status.IsOverdue);
+        After(minutes: 1);
+        Assert.True(Status.IsOverdue);
+        Complete(name);
+        Assert.False(Status.IsOverdue);
+    }
+
+    [Fact]
+    public void Paused_schedule_stops_its_backup_and_runs_only_on_request()
+    {
+        var name = Started(After(minutes: 30));
+        Send(Change.Pause);
+        Assert.Equal([new StopBackup(name)], After());
+        Fail(name);
+        Send(Change.Run);
+        Send(Change.Run);
+        Complete(Started(After()));
+        Assert.Empty(After(minutes: 600));
+        Assert.Equal((State.Paused, false), (Status.State, Status.IsOverdue));
+        Send(Change.Resume);
+        Assert.False(Status.IsOverdue);
+        name = Started(After());
+        Send(Change.Remove);
+        Assert.Equal([new StopBackup(name)], After());
+        Complete(name);
+        Assert.Empty(_pd.State.ToSnapshot().BackupSchedules);
+    }
+
+    [Fact]
+    public void Names_ascend_when_the_clock_goes_back_and_the_history_stays_short()
+    {
+        var names = new List<string>();
+        for (var i = 0; i < 12; i++)
+        {
+            Send(Change.Run);
+            names.Add(Started(After(seconds: -i)));
+            Complete(names[^1]);
+        }
+
+        Assert.Equal(names.Distinct().Order(StringComparer.Ordinal), names);
+        Assert.Equal(10, Status.Record.History.Count);
+    }
+
+    [Fact]
+    public void Third_backup_waits_for_its_turn()
+    {
+        Add(s => s.Name = "second");
+        Add(s => s.Name = "third");
+        var orders = After(minutes: 30);
+        Assert.Equal(2, orders.Count);
+        Assert.Empty(After());
+        Fail(((StartBackup)orders[0]).Name);
+        Assert.StartsWith("third", Started(After(minutes: 1)));
+    }
+
+    [Theory]
+    [InlineData("s3://bucket")]
+    [InlineData("s3://my.bucket/a/b?region=eu-1&endpoint=http://[::1]:8333")]
+    [InlineData("s3://bucket?endpoint=https%3A%2F%2Fhost")]
+    public void Location_may_have_an_endpoint_and_a_region(string location) => Assert.Null(Add(s => s.Location = location));
+
+    [Theory]
+    [InlineData("SECRET/relative")]
+    [InlineData("https://id:SECRET@host/")]
+    [InlineData("s3://id:SECRET@bucket")]
+    [InlineData("s3://id/SECRET@bucket")]
+    [InlineData("s3://bucket?region=a&secret-access-key=SECRET")]
+    [InlineData("s3://bucket/a&key=SECRET")]
+    [InlineData("s3://bucket?endpoint=http://id:SECRET%40host")]
+    [InlineData("s3://bucket?endpoint=http://host?key=SECRET")]
+    [InlineData("s3://bucket#SECRET")]
+    public void Invalid_location_is_refused_without_being_repeated(string location) =>
+        Assert.DoesNotContain("SECRET", Assert.IsType<string>(Add(s => s.Location = location)));
+
+    [Fact]
+    public void Invalid_schedule_is_refused()
+    {
+        Assert.All(
+            ["", " ", "daily", "@", "* * * *", "* * * * * *", "61 * * * *", "*/0 * * * *", "H * * * *", "0 0 30 2 *"],
+            cron => Assert.Contains("cron expression", Add(s => s.Cron = cron)));
+        Assert.All(["", "../a", "a\n"], name => Assert.Contains("the name of", Add(s => s.Name = name)));
+        Assert.Contains("no keyspace", Add(s => s.Keyspace = "shop"));
+        Assert.Contains("negative", Add(s => s.KeepCount = -1));
+        Assert.Contains("absolute", Add(s => s.KeyFile = "key"));
+        Assert.Contains("not its value", Add(s => s.KeyVariable = new string('a', 64)));
+        Assert.Contains("exists already", Add(s => (s.Name, s.KeepCount) = ("hourly", 1)));
+        Assert.Null(Add(s => s.Name = "hourly"));
+    }
+
+    private static string Started(IReadOnlyList<BackupOrder> orders) => Assert.IsType<StartBackup>(Assert.Single(orders)).Name;
+
+    /// <returns>The refusal, or null.</returns>
+    private string? Add(Action<BackupScheduleSpec> change)
+    {
+        var spec = new BackupScheduleSpec { Name = "other", Cron = "@hourly", Location = "s3://backups" };
+        change(spec);
+        return _pd.Ask<BackupScheduleResponse>(new AddBackupScheduleRequest { Spec = spec }).Header.Error?.Message;
+    }
+
+    private void Send(Change change) =>
+        Assert.Null(_pd.Ask<BackupScheduleResponse>(new ChangeBackupScheduleRequest { Name = "hourly", Change = change }).Header.Error);
+
+    private IReadOnlyList<BackupOrder> After(int minutes = 0, int seconds = 0)
+    {
+        _pd.Time += TimeSpan.FromMinutes(minutes, seconds);
+        _pd.Persist(_pd.State.Schedule(default, _pd.Wall, new Random(1)));
+        return _pd.State.TakeBackupOrders(_pd.Wall);
+    }
+
+    private void Complete(string name) => _pd.Process<ResponseHeader>(new BackupEnded(name, new BackupRun { IsComplete = true, Keys = 7 }));
+
+    private void Fail(string name) => _pd.Process<ResponseHeader>(new BackupEnded(name, new BackupRun { Error = "disk full" }));
+}
