@@ -166,3 +166,24 @@ groups:
         annotations:
           summary: "The GC safe point is {{ $value | humanizeDuration }} old, so old versions pile up."
           action: "`tkv ctl gc` says what holds it back. If tikv.gc.life-time is that long, raise the limit of this rule."
+
+  - name: tikv-backups
+    rules:
+      - alert: TikvBackupFails
+        expr: max by (schedule) (pd_backup_failures) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last {{ $value }} attempts of the backup schedule {{ $labels.schedule }} have failed."
+          action: "`tkv backup schedule list` says why. Remove the cause on all PD nodes."
+
+      # Also fires for a schedule that has never succeeded.
+      - alert: TikvBackupOverdue
+        expr: max by (schedule) (pd_backup_age_seconds) and max by (schedule) (pd_backup_overdue) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} has made no good backup for {{ $value | humanizeDuration }}."
+          action: "`tkv backup schedule list` says whether its backups fail or take too long."

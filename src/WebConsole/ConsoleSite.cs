@@ -30,6 +30,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         ["/region"] = typeof(RegionPage),
         ["/heat"] = typeof(HeatPage),
         ["/transactions"] = typeof(TransactionsPage),
+        ["/backups"] = typeof(BackupsPage),
         ["/data"] = typeof(DataPage),
         ["/key"] = typeof(KeyPage),
         ["/events"] = typeof(EventsPage),

@@ -18,7 +18,7 @@ internal static class DiagnoseCommand
         };
         var command = new Command(
             "diagnose",
-            "Check nodes, PD, regions, redundancy, disks, clocks, descriptors, memory, versions and settings, and say what to do; "
+            "Check nodes, PD, regions, redundancy, disks, clocks, descriptors, memory, versions, settings and backups, and say what to do; "
                 + "the exit status is 1 if there is a warning or worse\n\nExample: ./tkv ctl diagnose --bundle report.zip")
         {
             bundle,

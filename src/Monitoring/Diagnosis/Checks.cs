@@ -13,7 +13,8 @@ internal static class Checks
     public const string Memory = "memory";
     public const string Versions = "versions";
     public const string Settings = "settings";
+    public const string Backups = "backups";
 
     public static IReadOnlyList<string> All { get; } =
-        [Nodes, Pd, Regions, Redundancy, Disks, Clocks, Descriptors, Memory, Versions, Settings];
+        [Nodes, Pd, Regions, Redundancy, Disks, Clocks, Descriptors, Memory, Versions, Settings, Backups];
 }

@@ -22,11 +22,12 @@ internal static class ClusterDiagnosis
             AgreementChecks.Clocks(answered),
             AgreementChecks.Versions(answered),
             .. AgreementChecks.Settings(answered),
+            .. BackupChecks.Run(report),
         ];
         report.Findings.AddRange(findings.OfType<Finding>().OrderByDescending(f => f.Severity));
         report.Checks.AddRange(Checks.All);
         if (report.PdError.Length > 0)
-            report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy]);
+            report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy, Checks.Backups]);
         if (answered.TrueForAll(n => n.Settings.Count == 0))
             report.SkippedChecks.Add(Checks.Settings);
     }

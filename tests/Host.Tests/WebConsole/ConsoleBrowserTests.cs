@@ -193,8 +193,8 @@ public sealed class ConsoleBrowserTests
         browser.Page.Request += (_, request) => foreign.AddRange(request.Url.StartsWith(playground.Management) ? [] : [request.Url]);
         string[] urls =
         [
-            "/", "/cluster", "/stores", "/regions", "/heat", "/transactions", "/data", "/key?key=k", "/events", "/settings", "/nowhere",
-            "/actions/pause-scheduler?scheduler=balance-leader",
+            "/", "/cluster", "/stores", "/regions", "/heat", "/transactions", "/data", "/key?key=k", "/backups", "/events", "/settings",
+            "/nowhere", "/actions/pause-scheduler?scheduler=balance-leader",
         ];
         foreach (var (scheme, width) in new[] { (ColorScheme.Light, 1400), (ColorScheme.Dark, 390) })
         {

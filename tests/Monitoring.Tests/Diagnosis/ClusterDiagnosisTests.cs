@@ -34,6 +34,29 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Backup_schedule_has_one_finding_for_its_worst_problem()
+    {
+        var status = new BackupScheduleStatus { Record = new BackupScheduleRecord { Spec = new BackupScheduleSpec { Name = "daily" } } };
+        _report.BackupSchedules = new ListBackupSchedulesResponse { Schedules = { status } };
+        Assert.Empty(Diagnose());
+        status.IsOverdue = true;
+        Assert.Equal("Backup schedule daily is overdue: it has never made a backup.", Single(Severity.Warning, "backups").Problem);
+        (status.Record.Failures, status.Record.LastError) = (2, "disk full");
+        Assert.StartsWith("Disk full. PD keeps trying.", Single(Severity.Warning, "backups").Remedy);
+        status.Record.IsPaused = true;
+        Single(Severity.Note, "backups");
+    }
+
+    [Fact]
+    public void Import_without_progress_for_five_minutes_is_a_warning()
+    {
+        _report.Imports = new ListImportsResponse { NowMillis = 299_000, Imports = { new Import { Id = 7 } } };
+        Assert.Empty(Diagnose());
+        _report.Imports.NowMillis = 300_000;
+        Assert.Contains("AbortAsync(7)", Single(Severity.Warning, "backups").Remedy);
+    }
+
+    [Fact]
     public void Lost_node_is_one_warning_that_says_what_one_more_failure_would_break()
     {
         Kill(1);
