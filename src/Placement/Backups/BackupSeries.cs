@@ -22,7 +22,7 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
     /// <summary>Returns the unfinished backups that the schedule has given up.</summary>
     public IEnumerable<string> Abandoned(IEnumerable<string> unfinished, string current) => Before(current, unfinished);
 
-    /// <summary>Returns the complete backups that the retention lets go once <paramref name="current"/> is complete, oldest first.</summary>
+    /// <summary>Returns the complete backups that expire once <paramref name="current"/> is complete, oldest first.</summary>
     public IEnumerable<string> Expired(IEnumerable<string> complete, string current) => spec is { KeepCount: 0, KeepMillis: 0 }
         ? []
         : Before(current, complete).SkipLast(spec.KeepCount - 1).Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);

@@ -281,6 +281,7 @@ public class ClusterDiagnosisTests
 
     private List<Finding> Diagnose()
     {
+        _report.Findings.Clear();
         ClusterDiagnosis.AddFindings(_report, _layout);
         Assert.All(_report.Findings, f => Assert.NotEmpty(f.Remedy));
         return [.. _report.Findings];
