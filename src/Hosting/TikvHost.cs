@@ -5,6 +5,7 @@ using Akka;
 using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
+using TiKvActors.Actors.Backups;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
@@ -168,6 +169,9 @@ internal sealed class TikvHost : IAsyncDisposable
 
     private TikvExtension StartNode()
     {
+        NodeBackups.Get(_system).Client = _plan.Grpc.Enabled
+            ? new NodeBackupClient(() => NodeTransport.CreateClient(new TikvClientOptions(), _plan.Grpc, () => _clients))
+            : null;
         var tikv = Tikv.Get(_system);
         ConnectSessions();
         // In this phase PD has moved to another node, too, so clients no longer need the ports of this one.

@@ -47,7 +47,7 @@ public class DependencyTests
         "TiKvActors.Hosting",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
         "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding",
-        "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection")]
+        "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection", "TiKvActors.Backup")]
     [InlineData(
         "TiKvActors.WebConsole",
         "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Monitoring", "TiKvActors.Protocol", "Google.Protobuf")]

@@ -18,7 +18,7 @@ internal sealed class BackupCommand
     public Command CreateBackup() => WithCommonOptions(
         new Command("backup", "Back up a cluster to a folder or to S3, and manage backups\n\nExample: ./tkv backup create ./backups")
         {
-            Create(), List(), Show(), Verify(), Compare(), Delete(),
+            Create(), List(), Show(), Verify(), Compare(), Delete(), BackupScheduleCommand.Create(_common),
         });
 
     public Command CreateRestore()

@@ -1,0 +1,62 @@
+using TiKvActors.Actors.Backups;
+using TiKvActors.Backup;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>
+/// Calls the backup library for PD. Each call opens what it needs, so an idle node has no client and doesn't load the library, and each
+/// attempt reads the key and the credentials again. Thread-safe.
+/// </summary>
+internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupClient
+{
+    public async Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(location);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        return [.. all.Where(backup => backup.State != BackupState.Damaged).Select(Describe)];
+    }
+
+    public async Task<StoredBackup> CreateAsync(
+        BackupScheduleSpec spec, string name, Action<BackupRunProgress> report, CancellationToken cancellationToken)
+    {
+        var options = new BackupOptions
+        {
+            Name = name,
+            Keyspace = spec.Keyspace.Length > 0 ? spec.Keyspace : null,
+            Key = spec.KeyFile.Length > 0 ? BackupKey.FromFile(spec.KeyFile)
+                : spec.KeyVariable.Length > 0 ? BackupKey.FromEnvironment(spec.KeyVariable)
+                : null,
+            BytesPerSecond = spec.HasBytesPerSecond ? spec.BytesPerSecond : null,
+            Progress = new ProgressRelay(report),
+        };
+        using var location = BackupLocation.Open(spec.Location);
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            return Describe(await client.Backups.CreateAsync(location, options, cancellationToken).ConfigureAwait(false));
+    }
+
+    public async Task DeleteAsync(string location, string name, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(location);
+        await opened.DeleteAsync(name, cancellationToken).ConfigureAwait(false);
+    }
+
+    public async Task FinishImportAsync(Import import, CancellationToken cancellationToken)
+    {
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
+    }
+
+    private static StoredBackup Describe(BackupInfo backup) =>
+        new(backup.Name, backup.State == BackupState.Complete, backup.Keys, backup.Bytes, backup.StoredBytes);
+
+    /// <summary>Passes reports on in their order, which <see cref="Progress{T}"/> would not keep.</summary>
+    private sealed class ProgressRelay(Action<BackupRunProgress> report) : IProgress<TransferProgress>
+    {
+        public void Report(TransferProgress value) =>
+            report(new BackupRunProgress { Keys = value.Keys, Bytes = value.Bytes, TotalBytes = value.TotalBytes });
+    }
+}
