@@ -1,4 +1,7 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Security.Cryptography;
+using System.Text;
 using Grpc.Net.Client;
 using TiKvActors.Backup;
 using TiKvActors.Client;
@@ -95,28 +98,49 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     }
 
     [Fact]
+    public async Task Node_keeps_serving_while_S3_withholds_the_body_of_a_response()
+    {
+        using var s3 = new TcpListener(IPAddress.Loopback, 0);
+        s3.Start();
+        await using var server = new SingleServer(print);
+        await server.StartAsync(environment: new() { ["AWS_ACCESS_KEY_ID"] = "id", ["AWS_SECRET_ACCESS_KEY"] = "secret" });
+        await using var client = await server.ConnectAsync();
+        await client.BackupSchedules.AddAsync(
+            new BackupSchedule { Name = "cloud", Cron = "@yearly", Location = $"s3://bucket?endpoint=http://{s3.LocalEndpoint}" });
+        await client.BackupSchedules.RunAsync("cloud");
+        using var connection = await s3.AcceptSocketAsync().WaitAsync(TimeSpan.FromMinutes(1));
+        await connection.ReceiveAsync(new byte[4096]);
+
+        var body = "<Error><Code>AccessDenied</Code><Message>no entry</Message></Error>"u8.ToArray();
+        await connection.SendAsync(Encoding.ASCII.GetBytes($"HTTP/1.1 403 Forbidden\r\nContent-Length: {body.Length}\r\n\r\n"));
+        await FillAsync(client);
+        await connection.SendAsync(body);
+        await UntilAsync(client, "cloud", info => info.LastError?.Contains("403 AccessDenied") == true);
+    }
+
+    [Fact]
     public async Task PD_opens_the_keys_of_an_aborted_import_whose_client_was_killed()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync("--api v2");
-        await using var client = await server.ConnectAsync();
+        await using var cluster = new ServerCluster(1, print) { Members = 1, Settings = "--api v2" };
+        await cluster.StartAsync(0);
+        await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         using var location = BackupLocation.Open(_folder.Path);
         await FillAsync(client);
         await client.Backups.CreateAsync(location);
         await using var restore = new TkvProcess(
-            $"restore \"{_folder.Path}\" --keyspace DEFAULT --into copy --rate 1KiB --endpoint 127.0.0.1:{server.PdPort}");
-        using var channel = SingleServer.ChannelTo(server.PdPort);
+            $"restore \"{_folder.Path}\" --keyspace DEFAULT --into copy --rate 1KiB --endpoint {cluster.Endpoints}");
+        using var channel = SingleServer.ChannelTo(IPEndPoint.Parse(cluster.PdOf(0)).Port);
         var (pd, header) = await ConnectAsync(channel);
         var import = await Eventually.NotNullAsync(
             async () => (await pd.ListImportsAsync(new() { Header = header })).Imports.FirstOrDefault(i => i.State == ImportState.Writing),
             () => $"the restore writes: {restore.Output}");
         await restore.KillAsync();
         if (OperatingSystem.IsLinux())
-            Assert.DoesNotMatch("TiKvActors.Backup.dll|AWSSDK", await File.ReadAllTextAsync($"/proc/{server.Process.Id}/maps"));
+            Assert.DoesNotMatch("TiKvActors.Backup.dll|AWSSDK", await File.ReadAllTextAsync($"/proc/{cluster[0].Id}/maps"));
 
         await pd.AdvanceImportAsync(new AdvanceImportRequest { Header = header, Id = import.Id, State = ImportState.Aborted });
-        await Eventually.TrueAsync(async () => await client.Imports.ListAsync() is [], () => server.Process.Output);
-        await using var copy = await server.ConnectAsync(new TikvClientOptions { Keyspace = "copy" });
+        await Eventually.TrueAsync(async () => await client.Imports.ListAsync() is [], "PD ends the import");
+        await using var copy = await TikvClient.ConnectAsync(cluster.Endpoints, new TikvClientOptions { Keyspace = "copy" });
         await copy.Transactions.RunAsync(async transaction => Assert.Null(await transaction.GetAsync("key-0")));
     }
 

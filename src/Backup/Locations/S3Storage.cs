@@ -78,6 +78,8 @@ internal sealed class S3Storage : IBackupStorage
             using var response = await _s3.GetObjectAsync(_bucket, _prefix + path, attempt);
             var bytes = new MemoryStream((int)Math.Clamp(response.ContentLength, 0, Array.MaxLength));
             await response.ResponseStream.CopyToAsync(bytes, attempt);
+            // In a node, this may be the thread that polls all sockets.
+            await Task.Yield();
             return bytes.Length == bytes.Capacity ? bytes.GetBuffer() : bytes.ToArray();
         }
         catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
@@ -103,6 +105,7 @@ internal sealed class S3Storage : IBackupStorage
         // The signature covers the SHA-256 of each upload, and the manifest has that of each file. Many servers know no other checksum.
         var config = new AmazonS3Config
         {
+            HttpClientFactory = new S3HttpClientFactory(),
             MaxErrorRetry = 0,
             RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
             ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
