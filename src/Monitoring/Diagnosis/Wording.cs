@@ -43,5 +43,6 @@ internal static class Wording
     /// <summary>Returns "1 region has", or "2 regions have".</summary>
     public static string RegionsHave(ulong count) => $"{Count(count, "region")} {(count == 1 ? "has" : "have")}";
 
-    private static string Sentence(string text) => text.Length == 0 ? "" : $"{char.ToUpperInvariant(text[0])}{text[1..].TrimEnd('.')}.";
+    private static string Sentence(string text) =>
+        text.Length == 0 ? "" : $"{char.ToUpperInvariant(text[0])}{text[1..].TrimEnd('.')}{(text[^1] == '?' ? "" : ".")}";
 }
