@@ -15,7 +15,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
     {
         using var opened = BackupLocation.Open(location);
         var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
-        return [.. all.Where(backup => backup.State != BackupState.Damaged).Select(Describe)];
+        return [.. all.Select(Describe)];
     }
 
     public async Task<StoredBackup> CreateAsync(
@@ -50,8 +50,9 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
             await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
     }
 
-    private static StoredBackup Describe(BackupInfo backup) =>
-        new(backup.Name, backup.State == BackupState.Complete, backup.Keys, backup.Bytes, backup.StoredBytes);
+    private static StoredBackup Describe(BackupInfo backup) => new(
+        backup.Name, backup.State == BackupState.Complete, backup.Keys, backup.Bytes, backup.StoredBytes,
+        IsDamaged: backup.State == BackupState.Damaged);
 
     /// <summary>Passes reports on in their order, which <see cref="Progress{T}"/> would not keep.</summary>
     private sealed class ProgressRelay(Action<BackupRunProgress> report) : IProgress<TransferProgress>

@@ -13,11 +13,11 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
     {
         var stored = await client.ListAsync(order.Spec.Location, cancellationToken).ConfigureAwait(false);
         // Abandoned backups go first, because they may be what fills the disk.
-        await DeleteAsync(order.Series.Abandoned(stored.Where(b => !b.IsComplete).Select(b => b.Name), order.Name)).ConfigureAwait(false);
+        await DeleteAsync(order.Series.Abandoned(Names(b => !b.IsComplete && !b.IsDamaged), order.Name)).ConfigureAwait(false);
         // PD may have moved after the backup was complete, and before it learned of that.
         var backup = stored.FirstOrDefault(b => b.IsComplete && b.Name == order.Name)
             ?? await client.CreateAsync(order.Spec, order.Name, report, cancellationToken).ConfigureAwait(false);
-        await DeleteAsync(order.Series.Expired(stored.Where(b => b.IsComplete).Select(b => b.Name), order.Name)).ConfigureAwait(false);
+        await DeleteAsync(order.Series.Expired(Names(b => b.IsComplete), Names(b => b.IsDamaged), order.Name)).ConfigureAwait(false);
         return new BackupRun
         {
             IsComplete = true,
@@ -26,6 +26,8 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
             StoredBytes = backup.StoredBytes,
             Error = _deletionError ?? "",
         };
+
+        string[] Names(Func<StoredBackup, bool> which) => [.. stored.Where(which).Select(b => b.Name)];
     }
 
     /// <summary>Deletes what it can. A failure goes into the outcome, but must not prevent new backups.</summary>

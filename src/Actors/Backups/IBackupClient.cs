@@ -3,13 +3,13 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Backups;
 
-/// <summary>A backup in a location. An unfinished one has no sizes.</summary>
-public sealed record StoredBackup(string Name, bool IsComplete, long Keys = 0, long Bytes = 0, long StoredBytes = 0);
+/// <summary>A backup in a location. It is complete, damaged, or else unfinished.</summary>
+public sealed record StoredBackup(
+    string Name, bool IsComplete, long Keys = 0, long Bytes = 0, long StoredBytes = 0, bool IsDamaged = false);
 
 /// <summary>The calls of the backup library that PD needs. The node's host implements them, because they need a client.</summary>
 public interface IBackupClient
 {
-    /// <summary>Lists the backups in a location, without damaged ones.</summary>
     Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken);
 
     /// <summary>Makes a backup, or resumes the unfinished one of this name.</summary>

@@ -77,7 +77,9 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
                 break;
             case Change.Pause:
                 schedule.IsPaused = true;
-                schedule.Current?.Error = "the schedule was paused";
+                // A backup that is stopped counts as missed.
+                if (schedule.Current is { } stopped)
+                    (stopped.Error, schedule.NextAt) = ("the schedule was paused", call.Wall);
                 EndRun(schedule, call.Wall);
                 break;
             case Change.Resume:

@@ -22,10 +22,15 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
     /// <summary>Returns the unfinished backups that the schedule has given up.</summary>
     public IEnumerable<string> Abandoned(IEnumerable<string> unfinished, string current) => Before(current, unfinished);
 
-    /// <summary>Returns the complete backups that expire once <paramref name="current"/> is complete, oldest first.</summary>
-    public IEnumerable<string> Expired(IEnumerable<string> complete, string current) => spec is { KeepCount: 0, KeepMillis: 0 }
-        ? []
-        : Before(current, complete).SkipLast(spec.KeepCount - 1).Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);
+    /// <summary>Returns the backups that expire once <paramref name="current"/> is complete, oldest first.</summary>
+    /// <param name="damaged">Backups that expire like the others, but don't count as kept. An interrupted deletion leaves one.</param>
+    public IEnumerable<string> Expired(IReadOnlyList<string> complete, IReadOnlyList<string> damaged, string current)
+    {
+        var oldestKept = Before(current, complete).Append(current).SkipLast(spec.KeepCount - 1).LastOrDefault();
+        return oldestKept is null || spec is { KeepCount: 0, KeepMillis: 0 }
+            ? []
+            : Before(oldestKept, [.. complete, .. damaged]).Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);
+    }
 
     private IEnumerable<string> Before(string current, IEnumerable<string> names) =>
         names.Where(name => TimeOf(name) < TimeOf(current)).Order(StringComparer.Ordinal);

@@ -97,6 +97,16 @@ public sealed class BackupSchedulerTests
     }
 
     [Fact]
+    public void Resumed_schedule_makes_up_for_the_backup_that_its_pause_has_stopped()
+    {
+        var name = Started(After(minutes: 30));
+        Send(Change.Pause);
+        Fail(name);
+        Send(Change.Resume);
+        Assert.NotEqual(name, Started(After()));
+    }
+
+    [Fact]
     public void Names_ascend_when_the_clock_goes_back_and_the_history_stays_short()
     {
         var names = new List<string>();

@@ -24,7 +24,7 @@ public sealed class BackupSeriesTests
     {
         var series = Series(count, days);
         int[] stored = [3, 1, 10, 7, 2];
-        Assert.Equal(expired.Select(NameOn), series.Expired(stored.Select(NameOn), NameOn(10)));
+        Assert.Equal(expired.Select(NameOn), series.Expired([.. stored.Select(NameOn)], [], NameOn(10)));
 
         string NameOn(int day) => series.NameAt(day * Day);
     }
@@ -40,8 +40,16 @@ public sealed class BackupSeriesTests
             Series(cluster: 43).NameAt(3 * Day), Series(keyspace: "shop").NameAt(0), Series(name: "daily-2").NameAt(0),
             Series(name: "Daily").NameAt(0),
         ];
-        Assert.Equal([old], series.Expired(names, current));
+        Assert.Equal([old], series.Expired(names, [], current));
         Assert.Equal([old, previous], series.Abandoned(names, current));
+    }
+
+    [Fact]
+    public void Damaged_backup_expires_but_does_not_take_the_place_of_a_good_one()
+    {
+        var series = Series(count: 2);
+        var names = Enumerable.Range(0, 4).Select(day => series.NameAt(day * Day)).ToList();
+        Assert.Equal([names[0]], series.Expired(complete: [names[1]], damaged: [names[0], names[2]], current: names[3]));
     }
 
     private static BackupSeries Series(int count = 0, int days = 0, ulong cluster = 42, string name = "daily", string keyspace = "") =>
