@@ -97,25 +97,34 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         string Logs() => cluster[0].Output + cluster[1].Output + cluster[2].Output;
     }
 
-    [Fact]
-    public async Task Node_keeps_serving_while_S3_withholds_the_body_of_a_response()
+    [Theory]
+    [InlineData("200 OK")]
+    [InlineData("404 Not Found")]
+    public async Task Node_keeps_serving_while_S3_withholds_the_body_of_a_response(string status)
     {
         using var s3 = new TcpListener(IPAddress.Loopback, 0);
         s3.Start();
         await using var server = new SingleServer(print);
-        await server.StartAsync(environment: new() { ["AWS_ACCESS_KEY_ID"] = "id", ["AWS_SECRET_ACCESS_KEY"] = "secret" });
-        await using var client = await server.ConnectAsync();
+        await server.StartAsync(environment: new()
+        {
+            ["AWS_ACCESS_KEY_ID"] = "id",
+            ["AWS_SECRET_ACCESS_KEY"] = "secret",
+            // The same thread polls the sockets of S3 and of the client.
+            ["DOTNET_SYSTEM_NET_SOCKETS_THREAD_COUNT"] = "1",
+        });
+        await using var client = await server.ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) });
         await client.BackupSchedules.AddAsync(
             new BackupSchedule { Name = "cloud", Cron = "@yearly", Location = $"s3://bucket?endpoint=http://{s3.LocalEndpoint}" });
         await client.BackupSchedules.RunAsync("cloud");
         using var connection = await s3.AcceptSocketAsync().WaitAsync(TimeSpan.FromMinutes(1));
         await connection.ReceiveAsync(new byte[4096]);
 
-        var body = "<Error><Code>AccessDenied</Code><Message>no entry</Message></Error>"u8.ToArray();
-        await connection.SendAsync(Encoding.ASCII.GetBytes($"HTTP/1.1 403 Forbidden\r\nContent-Length: {body.Length}\r\n\r\n"));
+        // The node has to be waiting for the headers when they arrive.
         await FillAsync(client);
-        await connection.SendAsync(body);
-        await UntilAsync(client, "cloud", info => info.LastError?.Contains("403 AccessDenied") == true);
+        await connection.SendAsync(Encoding.ASCII.GetBytes($"HTTP/1.1 {status}\r\nContent-Length: 1000\r\n\r\n"));
+        for (var i = 0; i < 100; i++)
+            await client.Transactions.RunAsync(transaction => transaction.PutAsync("key", "value"));
+        Assert.Equal(BackupScheduleState.Running, (await client.BackupSchedules.GetAsync("cloud"))!.State);
     }
 
     [Fact]
