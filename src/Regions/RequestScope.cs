@@ -1,7 +1,7 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Tikvpb;
 using Error = TiKvActors.Protocol.Errorpb.Error;
 
 namespace TiKvActors.Regions;

@@ -1,9 +1,9 @@
 using Google.Protobuf;
 using TiKvActors.Actors.Routing;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
 using TiKvActors.Routing;
 using TiKvActors.Transactions;

@@ -104,7 +104,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void Deadlocked(Deadlock deadlock)
     {
-        var refusal = (IKeyErrorsResponse)Protocol.Tikvpb.TikvResponses.ResponseTo(message);
+        var refusal = (IKeyErrorsResponse)Protocol.TikvResponses.ResponseTo(message);
         refusal.Errors.Add(new KeyError { Deadlock = deadlock });
         _response = refusal;
     }

@@ -1,8 +1,9 @@
 using System.Collections.Frozen;
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Tikvpb;
 
-namespace TiKvActors.Protocol.Tikvpb;
+namespace TiKvActors.Protocol;
 
 /// <summary>Finds the response type of a request, using the service's descriptor.</summary>
 public static class TikvResponses
