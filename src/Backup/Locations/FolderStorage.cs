@@ -1,9 +1,10 @@
+using System.Runtime.InteropServices;
 using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Backup.Locations;
 
 /// <summary>A location in the file system. New folders are readable only by their owner.</summary>
-internal sealed class FolderStorage(string root) : IBackupStorage
+internal sealed partial class FolderStorage(string root) : IBackupStorage
 {
     public string Describe(string path) => Path.Combine(root, path);
 
@@ -42,7 +43,9 @@ internal sealed class FolderStorage(string root) : IBackupStorage
                 DurableFile.Sync(stream);
             }
 
-            File.Move(temporary, file, overwrite);
+            // On Unix, File.Move looks for the file and then renames, so two writers can both succeed. Not all file systems have links.
+            if (overwrite || OperatingSystem.IsWindows() || Link(temporary, file) != 0)
+                File.Move(temporary, file, overwrite);
         }
         catch (IOException) when (!overwrite && File.Exists(file))
         {
@@ -56,6 +59,9 @@ internal sealed class FolderStorage(string root) : IBackupStorage
         DurableFile.SyncDirectory(folder);
         return true;
     }
+
+    [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Link(string existing, string created);
 
     private static bool Delete(string file)
     {
