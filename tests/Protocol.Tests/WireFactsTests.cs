@@ -69,7 +69,10 @@ public partial class WireFactsTests
         var facts = Csv("enums.csv").ToLookup(r => r[1], r => $"{r[2]} = {r[3]}");
         foreach (var type in Files.Where(f => f.Package != "tikvactors")
             .SelectMany(f => f.EnumTypes.Concat(f.MessageTypes.SelectMany(WithNested).SelectMany(m => m.EnumTypes))))
-            Assert.Equal(facts[type.FullName].Order(), type.Values.Select(v => $"{v.Name} = {v.Number}").Order());
+        {
+            var shared = type.Values.Where(v => v.Number < FirstOwnField);
+            Assert.Equal(facts[type.FullName].Order(), shared.Select(v => $"{v.Name} = {v.Number}").Order());
+        }
     }
 
     [Fact]

@@ -43,7 +43,8 @@ internal abstract class SnapshotRead(
         var safePoint = region.GcSafePoint;
         // A follower's appliers may be ahead of the region state with which the peer checked the read,
         // so the safe point may be higher already. On a leader that happens only when an import discards its rows.
-        if ((Context.ReplicaRead || Context.StaleRead || region.IsImporting) && snapshot.ReadRegionState(region.Id) is { Region: { } stored })
+        if ((Context.ReplicaRead || Context.StaleRead || region.IsImporting)
+            && snapshot.ReadRegionState(region.Id) is { Region: { } stored })
             safePoint = Math.Max(safePoint, stored.GcSafePoint);
         if (View.Timestamp < safePoint)
             FailRead(BelowSafePoint.Describe(View.Timestamp, safePoint));
