@@ -37,13 +37,13 @@ public partial class ManifestsTests
 
     /// <summary>
     /// The requests and responses without a manifest, because actors do not exchange them. The gRPC layer answers these requests by sending
-    /// other ones to the actors. RegionResponse and SlowRequest are only parts of responses.
+    /// other ones to the actors. PutRowsRequest, RegionResponse and SlowRequest are only parts of other messages.
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [
         "ClusterReportRequest", "GetClusterInfoRequest", "GetClusterInfoResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse",
-        "RegionResponse", "SlowRequest", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse", "SplitRegionsRequest",
-        "SplitRegionsResponse",
+        "PutRowsRequest", "RegionResponse", "SlowRequest", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse",
+        "SplitRegionsRequest", "SplitRegionsResponse",
         "WatchGlobalConfigRequest", "WatchGlobalConfigResponse",
     ];
 
