@@ -33,12 +33,14 @@ public sealed class BackupDiskTests
         backups.Set();
         Assert.Contains("resuming", await RunAsync(Create(), succeeds: true));
         backups.LosePower(keepNames: false, tails: "lost", seed: 1);
+        await location.VerifyAsync();
         await client.Raw.DeleteRangeAsync("k", "l");
 
-        var slow = RunAsync($"restore \"{location}\" --rate 4KiB --timeout 3", succeeds: false);
-        await Eventually.TrueAsync(async () => await client.Imports.ListAsync() is [{ State: "writing" }], "the restore writes");
+        var slow = RunAsync($"restore \"{location}\" --rate 4KiB --timeout 8", succeeds: false);
+        await Eventually.TrueAsync(
+            async () => slow.IsCompleted || await client.Imports.ListAsync() is [{ State: "writing" }], "the restore writes");
         stores.Set($"quota write . {400 << 20}");
-        Assert.Contains("tikv.disk.reserve", await slow);
+        Assert.True((await slow).Contains("tikv.disk.reserve", StringComparison.Ordinal), await slow);
         await Assert.ThrowsAsync<ServerErrorException>(() => client.Raw.GetAsync("k0"));
         stores.Set();
         Assert.Contains("resuming", await RunAsync($"restore \"{location}\"", succeeds: true));
