@@ -5,7 +5,6 @@ using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Host.Transfer;
 
 namespace TiKvActors.Host.Tests;
 
