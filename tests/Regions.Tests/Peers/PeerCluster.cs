@@ -394,7 +394,7 @@ internal sealed class PeerCluster
             var from = _cluster.Stores[install.Message.FromPeer.StoreId];
             Memory.DeleteRange("", install.Region.StartKey, install.Region.EndKey);
             foreach (var (key, value) in from.Data.Where(d => KeyRanges.Contains(install.Region, d.Key)))
-                Memory.Data[ByteString.CopyFrom(key)] = ByteString.CopyFrom(value);
+                Memory.Data[key] = value;
             var apply = new RaftApplyState { AppliedIndex = install.Record.Snapshot.Index, TruncatedState = install.Record.Snapshot };
             Memory.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = install.Region });
             Memory.PutApplyState(install.Region.Id, apply);
@@ -457,7 +457,8 @@ internal sealed class MemoryStore : IRegionBatch
 
     public Dictionary<ulong, RaftApplyState> Applied { get; } = [];
 
-    public void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => Data[key] = value;
+    public void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+        Data[ByteString.CopyFrom(key)] = ByteString.CopyFrom(value);
 
     public void Delete(string cf, ByteString key) => Data.Remove(key);
 

@@ -233,8 +233,8 @@ public sealed class EntryApplierTests : IDisposable
     {
         var store = new MemoryStore();
         var region = new Region { Id = 1, RegionEpoch = Epoch, Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } } };
-        store.Put("", Requests.Bytes("a"), Requests.Bytes("1"));
-        store.Put("", Requests.Bytes("z"), Requests.Bytes("2"));
+        store.Put("", "a"u8, "1"u8);
+        store.Put("", "z"u8, "2"u8);
         var gone = new Region { Id = 2, StartKey = Requests.Bytes("m"), RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 2 } };
         store.PutRegionState(RegionState.Tombstone(gone, new Protocol.Metapb.Peer { Id = 12, StoreId = 1 }));
 
