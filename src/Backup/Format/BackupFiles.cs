@@ -112,6 +112,8 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     /// <param name="sum">The sum that the stores have computed. A restore compares it with the rows.</param>
     public async Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
     {
+        // In a node, the caller may be on the thread that polls all sockets, and compressing a file takes too long for that.
+        await Task.Yield();
         var file = $"{Guid.NewGuid():N}.rows";
         var buffer = ArrayPool<byte>.Shared.Rent(Compressor.GetCompressBound(rows.Length));
         ReadOnlyMemory<byte> stored;
