@@ -24,10 +24,6 @@ public sealed class BackupApi
 
     internal BackupApi(TikvClient client) => _client = client;
 
-    /// <summary>Returns the name that a backup gets by default.</summary>
-    public static string NameAt(DateTimeOffset time) =>
-        time.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss.fff'Z'", CultureInfo.InvariantCulture);
-
     /// <summary>
     /// Makes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp. Raw keys are
     /// consistent within each region only. The client's own keyspace doesn't matter.
@@ -85,6 +81,10 @@ public sealed class BackupApi
             return new FlashbackJob(cluster, range, timestamp).RunAsync(cancellationToken);
         }, cancellationToken);
     }
+
+    /// <summary>Returns the name that a backup gets by default.</summary>
+    private static string NameAt(DateTimeOffset time) =>
+        time.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss.fff'Z'", CultureInfo.InvariantCulture);
 
     private Task<T> RunAsync<T>(
         BackupLocation location, RestoreOptions options, Func<RestoreJob, Task<T>> run, CancellationToken cancellation)

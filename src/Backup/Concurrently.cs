@@ -5,7 +5,7 @@ namespace TiKvActors.Backup;
 /// <summary>Runs work in parallel.</summary>
 internal static class Concurrently
 {
-    /// <summary>Processes some items at a time. The first failure cancels the others, and is thrown when they have ended.</summary>
+    /// <summary>Processes some items at a time. The first failure cancels all work, and is thrown when that has ended.</summary>
     public static async Task ForEachAsync<T>(
         IAsyncEnumerable<T> items, int parallelism, Func<T, CancellationToken, Task> process, CancellationToken cancellation)
     {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
@@ -24,6 +25,8 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     /// <summary>More than any data file has: <see cref="FileBytes"/>, a page, and the largest row.</summary>
     private const int MaxFileBytes = 32 << 20;
+
+    private readonly ConcurrentQueue<string> _written = [];
 
     public string Name { get; } = IsName(name) ? name : throw new InvalidRequestException(
         $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first");
@@ -72,12 +75,33 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     public Task WriteProgressAsync(Summary summary, Content content, CancellationToken cancellation) =>
         storage.WriteAsync(PathOf(ProgressFile), ManifestCodec.Encode(summary, content, key), overwrite: true, cancellation);
 
+    /// <summary>Checks that no other program has completed or deleted the backup.</summary>
+    public async Task CheckUnfinishedAsync(CancellationToken cancellation)
+    {
+        var files = await storage.ListFilesAsync(Name, cancellation);
+        if (files.ContainsKey(ManifestFile))
+            throw new JobEndedException($"another program has completed backup {this} meanwhile");
+        // A listing can miss a file that is being replaced.
+        if (!files.ContainsKey(ProgressFile) && await storage.ReadAsync(PathOf(ProgressFile), cancellation) is null)
+            throw new JobEndedException($"backup {this} was deleted while it ran");
+    }
+
+    /// <summary>Deletes the data files that this object has written, unless a manifest or a progress may refer to them.</summary>
+    public async Task DeleteStrayFilesAsync(CancellationToken cancellation)
+    {
+        if (await storage.ReadAsync(PathOf(ProgressFile), cancellation) is not null
+            || await storage.ReadAsync(PathOf(ManifestFile), cancellation) is not null)
+            return;
+        foreach (var file in (await storage.ListFilesAsync(Name, cancellation)).Keys.Intersect(_written))
+            await storage.DeleteAsync(PathOf(file), cancellation);
+    }
+
     /// <summary>Completes the backup, and deletes what interrupted attempts have left.</summary>
     public async Task WriteManifestAsync(Summary summary, Content content, CancellationToken cancellation)
     {
         if (await FindLostFileAsync(content, cancellation) is { } lost)
             throw new BackupException($"{lost} was deleted or changed while the backup ran");
-        // Of two writers of the same backup, only one may go on to delete the files that it doesn't know. The manifest that exists may
+        // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that exists may
         // also be this one, from an attempt whose answer was lost.
         var bytes = ManifestCodec.Encode(summary, content, key);
         if (!await storage.WriteAsync(PathOf(ManifestFile), bytes, overwrite: false, cancellation)
@@ -115,6 +139,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         // In a node, the caller may be on the thread that polls all sockets, and compressing a file takes too long for that.
         await Task.Yield();
         var file = $"{Guid.NewGuid():N}.rows";
+        _written.Enqueue(file);
         var buffer = ArrayPool<byte>.Shared.Rent(Compressor.GetCompressBound(rows.Length));
         ReadOnlyMemory<byte> stored;
         using (var compressor = new Compressor(level: 1))

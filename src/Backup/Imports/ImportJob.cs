@@ -57,8 +57,11 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 
             await _records.FinishAsync(import, cancellation);
         }
-        catch (Exception e) when (e is TikvException and not (TargetNotEmptyException or EndedException) or OperationCanceledException)
+        catch (Exception e) when (e is TikvException and not (TargetNotEmptyException or JobEndedException) or OperationCanceledException)
         {
+            if (e is ServerErrorException && import.State != ImportState.Committed
+                && !(await _records.ListAsync(cancellation)).Any(known => known.Id == import.Id && known.State == import.State))
+                throw EndedElsewhere(import.Id);
             options.OnNotice?.Invoke(import.State == ImportState.Committed
                 ? "all keys are written and verified, and the cluster opens them to clients by itself"
                 : $"import {import.Id} is unfinished, and its keys are closed to clients. "
@@ -78,7 +81,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         catch (TikvException e) when (e is TargetNotEmptyException or ServerErrorException)
         {
             await _records.AbortAsync(import.Id, cancellation);
-            throw e as BackupException ?? new EndedException($"{e.Message}. Nothing was written");
+            throw e as BackupException ?? new JobEndedException($"{e.Message}. Nothing was written");
         }
 
         // This timestamp is above all reads that the regions have served, and above their safe timestamps.
@@ -199,8 +202,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     private async Task<Import> AdvanceAsync(AdvanceImportRequest request, CancellationToken cancellation) =>
         await _records.AdvanceAsync(request, cancellation) is { State: not ImportState.Aborted } import
             ? import
-            : throw new EndedException($"import {request.Id} was aborted or finished elsewhere");
+            : throw EndedElsewhere(request.Id);
 
-    /// <summary>The import has failed, and there is nothing to resume.</summary>
-    private sealed class EndedException(string message) : BackupException(message);
+    private static JobEndedException EndedElsewhere(ulong id) => new($"another program has aborted or finished import {id}");
 }

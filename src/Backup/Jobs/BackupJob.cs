@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
+using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Rows;
 
@@ -34,20 +35,30 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         try
         {
             await (barrier?.HoldAsync(CopyAllAsync, cancellation) ?? CopyAllAsync(cancellation));
+            await files.CheckUnfinishedAsync(cancellation);
+            (summary, content) = progress.Snapshot();
+            summary = summary with { EndTimestamp = await cluster.TimestampAsync(cancellation) };
+            await files.WriteManifestAsync(summary, content, cancellation);
+            return new Manifest(summary, content, options.Key is not null).ToInfo(files.Name);
         }
         catch (ErasedException)
         {
-            if (await files.FindManifestAsync(cancellation) is { IsComplete: true })
-                throw new BackupException($"another program has completed backup {files} meanwhile");
-            await files.DeleteAsync(cancellation);
             await barrier!.DeleteAsync(cancellation);
+            await files.CheckUnfinishedAsync(cancellation);
+            await files.DeleteAsync(cancellation);
             throw;
         }
-
-        (summary, content) = progress.Snapshot();
-        summary = summary with { EndTimestamp = await cluster.TimestampAsync(cancellation) };
-        await files.WriteManifestAsync(summary, content, cancellation);
-        return new Manifest(summary, content, options.Key is not null).ToInfo(files.Name);
+        catch (JobEndedException)
+        {
+            await (barrier?.DeleteAsync(cancellation) ?? Task.CompletedTask);
+            await files.DeleteStrayFilesAsync(cancellation);
+            throw;
+        }
+        catch (Exception e) when (e is TikvException or OperationCanceledException)
+        {
+            options.OnNotice?.Invoke($"to resume the backup, run it again with the name {files.Name}");
+            throw;
+        }
 
         Task CopyAllAsync(CancellationToken stop) => Concurrently.ForEachAsync(regions, BackupFiles.Parallelism, async (next, token) =>
         {

@@ -26,6 +26,7 @@ internal sealed class BackupProgress(BackupFiles files, Summary summary, Content
             _nextSave = TimeSpan.MaxValue;
         }
 
+        await files.CheckUnfinishedAsync(cancellation);
         var saved = Snapshot();
         await files.WriteProgressAsync(saved.Summary, saved.Content, cancellation);
         lock (_gate)

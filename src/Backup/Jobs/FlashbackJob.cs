@@ -83,7 +83,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         {
             await cluster.ClearLocksAsync(range, startTs, cancellation);
         }
-        catch (ServerErrorException)
+        catch (ServerErrorException e) when (e.Message.Contains("is in flashback progress", StringComparison.Ordinal))
         {
             // An interrupted flashback has closed a region, and has done this before.
         }

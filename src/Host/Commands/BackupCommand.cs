@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
 using TiKvActors.Backup;
-using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -67,7 +66,7 @@ internal sealed class BackupCommand
         {
             var options = new BackupOptions
             {
-                Name = parsed.GetValue(name) ?? BackupApi.NameAt(DateTimeOffset.UtcNow),
+                Name = parsed.GetValue(name),
                 Keyspace = parsed.GetValue(_flags.Keyspace),
                 Start = _keys.Parse(parsed, start.Name, parsed.GetValue(start) ?? ""),
                 End = _keys.Parse(parsed, end.Name, parsed.GetValue(end) ?? ""),
@@ -79,17 +78,9 @@ internal sealed class BackupCommand
             };
             await using var client = await _common.ConnectAsync(parsed, cancellation);
             var watch = Stopwatch.StartNew();
-            try
-            {
-                var backup = await client.Backups.CreateAsync(location, options, cancellation);
-                display.Notice($"backed up {BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}");
-                Printer(parsed).Show(backup);
-            }
-            catch (Exception e) when (e is TikvException or OperationCanceledException && display.HasBegun)
-            {
-                display.Notice($"to resume the backup, repeat the command with the name {options.Name} after the location");
-                throw;
-            }
+            var backup = await client.Backups.CreateAsync(location, options, cancellation);
+            display.Notice($"backed up {BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}");
+            Printer(parsed).Show(backup);
         });
     }
 
@@ -100,7 +91,7 @@ internal sealed class BackupCommand
             if (await location.ListAsync(cancellation) is { Count: > 0 } backups)
                 Printer(parsed).List(backups);
             else
-                display.Notice($"{location} has no backups");
+                display.Notice($"{location} has no backups. A location is the folder above the backups' own folders");
         });
 
     private Command Show() => WithAction(

@@ -17,7 +17,8 @@ internal static class FlashbackCommand
             "flashback",
             "Undo recent changes of transactional keys\n\n"
                 + "The keys get the values that they had at TIME, as long as garbage collection has kept them. Meanwhile the range refuses "
-                + "requests, and its open transactions are rolled back. Raw keys have no history, and don't change.\n\n"
+                + "requests, and its open transactions are rolled back. Keys that did not exist then are deleted. "
+                + "Raw keys have no history, and don't change.\n\n"
                 + "Example: ./tkv ctl flashback user: 'user;' --to 5m") { start, end, all, to, common.Keyspace };
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
         {
@@ -29,7 +30,7 @@ internal static class FlashbackCommand
             var timestamp = await PastTimes.ParseAsync(to.Name, parsed.GetRequiredValue(to), client, cancellation);
             output.Message($"going back to {TimestampCommand.Time((long)timestamp)}; if interrupted, repeat it with --to {timestamp}");
             var undo = await client.Backups.FlashbackAsync(first, limit, timestamp, cancellation);
-            output.Message($"done; --to {undo} undoes it");
+            output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (./tkv ctl gc)");
             if (output.Json)
             {
                 output.JsonLine(json =>

@@ -9,9 +9,6 @@ internal sealed class TransferDisplay(TextWriter messages, long? expectedBytes =
     private readonly Lock _gate = new();
     private (string Step, ProgressLine Line)? _current;
 
-    /// <summary>Whether a step has reported its progress.</summary>
-    public bool HasBegun => _current is not null;
-
     public void Report(TransferProgress value)
     {
         lock (_gate)

@@ -14,6 +14,21 @@ public sealed class BackupClusterCollection : ICollectionFixture<BackupCluster>;
 public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
 {
     [Fact]
+    public async Task Backup_that_is_deleted_while_it_runs_fails_and_leaves_nothing()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client, KeyKinds.Raw);
+        var delete = Between(() => Location.DeleteAsync("b"));
+        // With a single region, no progress is being saved while the backup is deleted.
+        var options = new BackupOptions { Keyspace = name, Name = "b", Kinds = KeyKinds.Raw, Progress = delete };
+
+        var failure = await Assert.ThrowsAnyAsync<BackupException>(() => client.Backups.CreateAsync(Location, options));
+
+        Assert.Contains("was deleted while it ran", failure.Message);
+        Assert.Empty(await Location.ListAsync());
+    }
+
+    [Fact]
     public async Task Commands_create_list_verify_restore_compare_and_delete_a_backup()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();

@@ -73,9 +73,10 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
         using var older = await client.Transactions.SnapshotAsync();
         var abort = Between(async () => await client.Imports.AbortAsync((await client.Imports.ListAsync())[^1].Id));
 
-        await Assert.ThrowsAnyAsync<TikvException>(
+        var failure = await Assert.ThrowsAnyAsync<TikvException>(
             () => client.Imports.LoadAsync(RowsToLoad, new() { Transactional = true, BytesPerSecond = SmallPages, Progress = abort }));
 
+        Assert.Contains("another program has aborted", failure.Message);
         Assert.Equal([("outside", "left")], await ScanTransactionalAsync(client));
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => older.GetAsync("k100"));
     }
