@@ -226,6 +226,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private Error? CheckNoImportSince(LatchedState state) =>
         state.ImportId == region.Region.ImportId ? null : RegionErrors.StaleCommand("an import has changed the region meanwhile");
 
+    /// <inheritdoc cref="CommitTimestamps.AfterReads"/>
+    public ulong AfterReads(ulong estimate) => _timestamps.AfterReads(estimate);
+
     /// <summary>Makes the write records among mutations known to later checks for conflicts. Called before they are proposed.</summary>
     public void NoteWriteRecords(IReadOnlyList<Request> mutations)
     {
