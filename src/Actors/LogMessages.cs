@@ -165,6 +165,12 @@ internal static class LogMessages
     public static void PdSuperseded(this ILoggingAdapter log, string address, string reason) =>
         log.Warning("TKA405 PD at {Address} stops because another PD has taken over: {Reason}", address, reason);
 
+    public static void EtcdRestarts(this ILoggingAdapter log, string reason) =>
+        log.Warning("TKA470 PD's etcd service has stopped and will restart: {Reason}", reason);
+
+    public static void GcLeftToTidb(this ILoggingAdapter log) =>
+        log.Info("TKA471 TiDB uses this cluster, so PD leaves it to TiDB to advance the safe points");
+
     public static void PdCannotStart(this ILoggingAdapter log, string reason) => log.Error("TKA406 PD cannot start: {Reason}", reason);
 
     public static void PdNotReleased(this ILoggingAdapter log, string address) => log.Warning(

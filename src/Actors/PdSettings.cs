@@ -1,3 +1,4 @@
+using TiKvActors.Etcd;
 using TiKvActors.Placement;
 
 namespace TiKvActors.Actors;
@@ -20,6 +21,9 @@ internal sealed record PdSettings(
 
     /// <summary>How often PD looks for regions to move.</summary>
     public TimeSpan ScheduleInterval { get; init; } = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>The limits of etcd's API.</summary>
+    public EtcdConfig Etcd { get; init; } = new();
 
     /// <summary>The settings for PD's own requests to regions. Required if PD runs garbage collection.</summary>
     public GatewaySettings? Gateway { get; init; }

@@ -5,6 +5,7 @@ using Akka.Cluster.Tools.PublishSubscribe;
 using Akka.Cluster.Tools.Singleton;
 using Akka.Configuration;
 using TiKvActors.Actors.Serialization;
+using TiKvActors.Etcd;
 using TiKvActors.Meta;
 using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
@@ -130,6 +131,7 @@ public sealed partial record TikvSettings
                 Positive(pd, "restart-backoff-max"))
             {
                 ScheduleInterval = Positive(pd, "schedule-interval"),
+                Etcd = ReadEtcd(pd),
             },
             Store = new StoreSettings(
                 tick,
@@ -325,6 +327,10 @@ public sealed partial record TikvSettings
             ProposedWrites = new ProposedWrites(1 << 16),
         };
     }
+
+    private static EtcdConfig ReadEtcd(Config pd) => Bytes(pd, "etcd.quota") is var quota && quota <= EtcdConfig.MaxQuotaBytes
+        ? new EtcdConfig(quota, Bytes(pd, "etcd.history-size"))
+        : throw Invalid("etcd.quota", pd.GetString("etcd.quota"), $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
 
     private static TimestampOracleConfig ReadTimestamps(Config pd)
     {

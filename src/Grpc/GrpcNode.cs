@@ -15,6 +15,8 @@ using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.MetaStoragepb;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.ResourceManagerpb;
+using Etcdserverpb = TiKvActors.Protocol.Etcdserverpb;
 using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 
 namespace TiKvActors.Grpc;
@@ -172,7 +174,8 @@ public sealed class GrpcNode : IAsyncDisposable
     {
         var members = new PdMembers(actors);
         var (pd, keyspaces, storage) = (new PdService(actors, members), new KeyspaceService(actors), new MetaStorageService(members));
-        var (cluster, kv) = (new EtcdClusterService(members), new EtcdKvService(actors, members));
+        var etcd = new EtcdCalls(actors);
+        var (cluster, kv) = (new EtcdClusterService(members), new EtcdKvService(etcd, new SafePointKey(actors)));
         return
         [
             new(PD.Descriptor, binder => PD.BindService(binder, pd)),
@@ -180,6 +183,9 @@ public sealed class GrpcNode : IAsyncDisposable
             new(MetaStorage.Descriptor, binder => MetaStorage.BindService(binder, storage)),
             new(Etcdserverpb.Cluster.Descriptor, binder => Etcdserverpb.Cluster.BindService(binder, cluster)),
             new(Etcdserverpb.KV.Descriptor, binder => Etcdserverpb.KV.BindService(binder, kv)),
+            new(Etcdserverpb.Lease.Descriptor, binder => Etcdserverpb.Lease.BindService(binder, new EtcdLeaseService(etcd))),
+            new(Etcdserverpb.Watch.Descriptor, binder => Etcdserverpb.Watch.BindService(binder, new EtcdWatchService(etcd))),
+            new(ResourceManager.Descriptor, binder => ResourceManager.BindService(binder, new ResourceManagerService())),
         ];
     }
 

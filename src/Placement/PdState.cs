@@ -293,6 +293,9 @@ internal sealed class PdState
     /// <inheritdoc cref="StoreRegistry.StoreAnswered"/>
     public void StoreAnswered(ulong storeId, string address, TimeSpan now) => _registry.StoreAnswered(storeId, address, now);
 
+    /// <summary>Stops or resumes PD's own runs of garbage collection.</summary>
+    public void LeaveGcToTidb(bool isLeft) => _gc.IsLeftToTidb = isLeft;
+
     // ---- Timestamps
 
     /// <returns>The error response; null if the request is valid and <see cref="TimestampOracle{TCaller}"/> has to answer it.</returns>

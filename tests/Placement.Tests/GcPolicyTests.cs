@@ -42,6 +42,39 @@ public sealed class GcPolicyTests
     }
 
     [Fact]
+    public void Safe_point_stays_while_TiDB_uses_the_cluster()
+    {
+        Issue();
+        _pd.LeaveGcToTidb(true);
+        Assert.Equal(0ul, Begin());
+        Assert.Equal(0ul, Ask<GetGCStateResponse>(new GetGCStateRequest()).LifeTimeMillis);
+        _pd.LeaveGcToTidb(false);
+        Assert.Equal(At(_wall - 10 * Minute), Run());
+    }
+
+    [Fact]
+    public void GC_safe_point_of_TiDB_waits_until_PD_has_resolved_the_locks_in_keyspaces()
+    {
+        Issue();
+        _pd.LeaveGcToTidb(true);
+        var update = new UpdateGCSafePointRequest { SafePoint = At(_wall - 60 * Minute) };
+        Assert.Equal(0ul, Ask<UpdateGCSafePointResponse>(update).NewSafePoint);
+        Assert.Equal(update.SafePoint, Run());
+        Assert.Equal(update.SafePoint, Ask<UpdateGCSafePointResponse>(update).NewSafePoint);
+        Assert.Equal(0ul, Begin());
+    }
+
+    [Fact]
+    public void Barrier_holds_the_safe_point_of_TiDB_back()
+    {
+        _pd.LeaveGcToTidb(true);
+        var barrier = At(_wall - 60 * Minute);
+        Ask<SetGCBarrierResponse>(new SetGCBarrierRequest { BarrierId = "backup", BarrierTs = barrier, TtlSeconds = 60 });
+        Ask<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = At(_wall) });
+        Assert.Equal(barrier, Run());
+    }
+
+    [Fact]
     public void Safe_point_follows_the_clock_at_a_fixed_distance()
     {
         Issue();

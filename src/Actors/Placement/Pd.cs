@@ -101,6 +101,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly PdMetrics _metrics;
     private IActorRef? _backupRunner;
+    private IActorRef? _etcd;
+    private IActorRef? _gcWorker;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
@@ -205,8 +207,17 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         Self.Tell(RecordCluster.Instance);
         Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, _settings.ScheduleInterval);
         Context.ActorOf(PdSurvey.Props(_state.ClusterId, _metrics), "survey");
+        _etcd = Context.ActorOf(EtcdKeeper.Props(Self, _state.ClusterId, _settings), "etcd");
+    }
+
+    /// <summary>Starts garbage collection only once it is known whether TiDB drives it.</summary>
+    private void NoteTidb(bool isPresent)
+    {
+        _state.LeaveGcToTidb(isPresent);
+        if (isPresent)
+            _log.GcLeftToTidb();
         if (_settings is { Gateway: not null, Config.Gc: not null })
-            Context.ActorOf(GcWorker.Props(_state.ClusterId, _state.ApiVersion, _settings), "gc");
+            _gcWorker ??= Context.ActorOf(GcWorker.Props(_state.ClusterId, _state.ApiVersion, _settings), "gc");
     }
 
     // ---- Serving
@@ -242,6 +253,15 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 break;
             case RaiseTimestampsRequest request:
                 RaiseTimestamps(request);
+                break;
+            case EtcdRequest when _etcd is not null && !_isReleasing:
+                _etcd.Forward(message);
+                break;
+            case EtcdRequest:
+                Sender.Tell(EtcdKeeper.NotServing);
+                break;
+            case EtcdKeeper.TidbPresence tidb:
+                NoteTidb(tidb.IsPresent);
                 break;
             case StoreStatistics answer:
                 _state.StoreAnswered(answer.StoreId, $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}", _clock.Now);

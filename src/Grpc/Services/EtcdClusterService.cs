@@ -1,5 +1,5 @@
 using Grpc.Core;
-using TiKvActors.Grpc.Etcdserverpb;
+using TiKvActors.Protocol.Etcdserverpb;
 
 namespace TiKvActors.Grpc.Services;
 
@@ -14,7 +14,7 @@ internal sealed class EtcdClusterService(PdMembers members) : Cluster.ClusterBas
         var now = await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false);
         return new MemberListResponse
         {
-            Header = EtcdKvService.Header(now),
+            Header = new ResponseHeader { ClusterId = now.Header.ClusterId, MemberId = now.Leader.MemberId, RaftTerm = 1 },
             Members = { now.Members.Select(m => new Member { ID = m.MemberId, Name = m.Name, ClientURLs = { m.ClientUrls } }) },
         };
     }

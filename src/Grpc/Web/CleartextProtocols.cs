@@ -48,6 +48,7 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
                 await http2(connection);
                 break;
             case false:
+                ZeroEscapes.Allow(connection);
                 var http1 = new Http1Connection(connection);
                 if (_http1.Writer.TryWrite(http1))
                     await http1.Disposed;

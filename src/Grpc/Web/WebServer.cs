@@ -42,6 +42,8 @@ public static class WebServer
             {
                 if (connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true)
                     IdleResets.Ignore(connection);
+                else
+                    ZeroEscapes.Allow(connection);
                 return next(connection);
             });
         };

@@ -93,7 +93,7 @@ internal static class GcCommand
 
     private static string Policy(GcStatus state) => state.LifeTime is { } lifeTime
         ? $"old versions are kept for {Text(lifeTime)}; PD moves the safe points every {Text(state.RunInterval)}"
-        : "PD does not move the safe points (tikv.gc.enabled = off)";
+        : "PD does not move the safe points (TiDB does, or tikv.gc.enabled = off)";
 
     private static string Point(ulong timestamp) => Time(timestamp) is { } time
         ? $"{Text(timestamp)}  {time}  "

@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.SafePoints;
@@ -28,6 +29,15 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     /// <summary>When a client last requested a timestamp, in milliseconds since 1970 UTC.</summary>
     private long _lastTxnStart;
 
+    /// <summary>Whether TiDB advances the safe points. Only TiDB knows its transactions, and how long its users keep versions.</summary>
+    public bool IsLeftToTidb { get; set; }
+
+    /// <summary>
+    /// Whether TiDB only chooses the transaction safe point, and PD lets the GC safe point follow. TiDB doesn't see the locks in keyspaces,
+    /// and no version may be removed before they are resolved.
+    /// </summary>
+    public bool FinishesRunsOfTidb => IsLeftToTidb && policy is not null && cluster.ApiVersion == APIVersion.V2;
+
     /// <summary>Treats the timestamps of earlier incarnations as a client's, because this one can't tell who requested them.</summary>
     public void Start() => _lastTxnStart = incarnations.TimestampWindowEnd;
 
@@ -47,16 +57,20 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     public PdDecision BeginRun(TimeSpan uptime, long wall)
     {
         var answer = new AdvanceTxnSafePointResponse { Header = cluster.OkHeader() };
-        if (!incarnations.IsServing || !cluster.IsBootstrapped || !cluster.HasTransactions
-            || policy?.Next(points, _lastTxnStart, wall, uptime) is not { } target)
-        {
+        if (!incarnations.IsServing || !cluster.IsBootstrapped || !cluster.HasTransactions || NextTarget(uptime, wall) is not { } target)
             return PdDecision.Reply(answer);
-        }
 
         var decision = points.AdvanceTxn(Math.Max(target, points.Txn), wall);
         // If a barrier blocks the advance, and everything up to the barrier has been collected, there is nothing to do.
         answer.NewTxnSafePoint = decision.Txn > points.Gc ? decision.Txn : 0;
         return new PdDecision(answer, decision.Event is { } change ? [change] : []);
+    }
+
+    private ulong? NextTarget(TimeSpan uptime, long wall)
+    {
+        if (!IsLeftToTidb)
+            return policy?.Next(points, _lastTxnStart, wall, uptime);
+        return FinishesRunsOfTidb ? points.Txn : null;
     }
 
     public PdDecision EndRun(GcEnded ended)
@@ -68,10 +82,10 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     /// <summary>Adds the policy, and the problem of the last run, to an answer.</summary>
     public void AddStatus(GetGCStateResponse answer)
     {
-        if (policy is null)
+        answer.Problem = IsLeftToTidb && !FinishesRunsOfTidb ? "" : _problem;
+        if (policy is null || IsLeftToTidb)
             return;
         answer.LifeTimeMillis = (ulong)policy.LifeTime.TotalMilliseconds;
         answer.RunIntervalMillis = (ulong)policy.Interval.TotalMilliseconds;
-        answer.Problem = _problem;
     }
 }

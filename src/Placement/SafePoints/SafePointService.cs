@@ -75,7 +75,9 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
 
     public void UpdateGcSafePoint(UpdateGCSafePointRequest request, PdCall<UpdateGCSafePointResponse> call)
     {
-        var decision = RefuseFuture(request.SafePoint, call.Wall) ?? points.AdvanceBoth(request.SafePoint, call.Wall);
+        var decision = RefuseFuture(request.SafePoint, call.Wall) ?? (gc.FinishesRunsOfTidb
+            ? points.AdvanceTxn(Math.Max(request.SafePoint, points.Txn), call.Wall)
+            : points.AdvanceBoth(request.SafePoint, call.Wall));
         if (Record(decision, call))
             call.Response.NewSafePoint = decision.Gc;
     }

@@ -233,6 +233,8 @@ public static class Manifests
         ("pBC", ChangeBackupScheduleRequest.Descriptor),
         ("pBL", ListBackupSchedulesRequest.Descriptor),
         ("pBLr", ListBackupSchedulesResponse.Descriptor),
+        ("pET", EtcdRequest.Descriptor),
+        ("pETr", EtcdResponse.Descriptor),
 
         ("sRB", StoreRaftBatch.Descriptor),
         ("sSC", SnapshotChunkRequest.Descriptor),
@@ -320,6 +322,8 @@ public static class Manifests
         ("dPR", PlacementRuleChanged.Descriptor),
         ("dIM", ImportChanged.Descriptor),
         ("dBS", BackupScheduleChanged.Descriptor),
+        ("dEC", EtcdChanged.Descriptor),
+        ("dES", EtcdSnapshot.Descriptor),
     ];
 
     private static readonly FrozenDictionary<Type, string> ByType = All.ToFrozenDictionary(row => row.Message.ClrType, row => row.Manifest);

@@ -223,7 +223,7 @@ test('PD as the etcd that client-go takes it for', async () => {
   assert.deepEqual((await safePoint()).kvs.map(kv => kv.value.toString()), [later]);
   assert.equal(await codeOf(etcd[1], 'Put', put(name, 'soon')), 3);
   assert.equal(await codeOf(etcd[1], 'Put', put(name, '18446744073709551615')), 9);
-  assert.equal(await codeOf(etcd[1], 'Put', put('another', later)), 9);
+  assert.equal(await codeOf(etcd[1], 'Put', put(`/keyspaces/tidb/1${name}`, later)), 9);
   etcd.forEach(client => client.close());
 });
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using TiKvActors.Grpc.Services;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -14,12 +15,19 @@ internal static class ClusterPages
     {
         pages.Get("v1/ping", _ => Task.FromResult<object?>(null));
         pages.Get("v1/version", _ => Task.FromResult<object?>(new { Version }));
+        pages.Get("v1/status", _ => Task.FromResult<object?>(new { Version, StartTimestamp = ProcessStart().ToUnixTimeSeconds() }));
         pages.Get("v1/config/cluster-version", _ => Task.FromResult<object?>(TikvVersion.Text));
         pages.Get("v1/cluster", ClusterAsync);
         pages.Get("v1/cluster/status", StatusAsync);
         pages.Get("v1/members", MembersAsync);
         pages.Get("v1/leader", async page => Describe((await page.MembersAsync()).Leader));
         pages.Get("v1/health", HealthAsync);
+    }
+
+    private static DateTimeOffset ProcessStart()
+    {
+        using var process = Process.GetCurrentProcess();
+        return process.StartTime;
     }
 
     private static async Task<object?> ClusterAsync(PageRequest page)

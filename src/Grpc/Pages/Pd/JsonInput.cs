@@ -110,5 +110,6 @@ internal sealed class JsonInput
         ? _children.ConvertAll(c => c.Read())
         : throw Invalid("expected a JSON object with at least one property");
 
-    private void ReadAll() => Read()._children.ForEach(c => c.ReadAll());
+    /// <summary>Marks this value as read, together with the values in it.</summary>
+    public void ReadAll() => Read()._children.ForEach(c => c.ReadAll());
 }

@@ -5,6 +5,7 @@ using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using TiKvActors.Grpc.Services;
+using TiKvActors.Grpc.Web;
 using TiKvActors.Protocol.Pdpb;
 using static TiKvActors.Grpc.Pages.Pd.PageErrors;
 
@@ -65,7 +66,7 @@ internal sealed class PageRequest
     /// <summary>Returns the bytes of the path after a prefix. The web server's own decoding would keep only text.</summary>
     public ByteString PathAfter(string prefix)
     {
-        var path = _http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
+        var path = ZeroEscapes.Unmask(_http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]);
         var start = path.IndexOf(prefix, StringComparison.OrdinalIgnoreCase);
         return start < 0 ? ByteString.Empty : PageKeys.Unescape(path[(start + prefix.Length)..]);
     }

@@ -39,6 +39,7 @@ internal sealed class PdPages
         ClusterPages.Map(pages);
         SettingPages.Map(pages);
         RulePages.Map(pages);
+        TidbRulePages.Map(pages);
         StorePages.Map(pages);
         RegionPages.Map(pages);
         OperatorPages.Map(pages);
@@ -58,6 +59,9 @@ internal sealed class PdPages
 
     /// <inheritdoc cref="Get"/>
     public void Put(string path, Page page) => Add(HttpMethods.Put, path, page);
+
+    /// <inheritdoc cref="Get"/>
+    public void Patch(string path, Page page) => Add(HttpMethods.Patch, path, page);
 
     /// <inheritdoc cref="Get"/>
     public void Delete(string path, Page page) => Add(HttpMethods.Delete, path, page);

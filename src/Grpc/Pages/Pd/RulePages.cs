@@ -55,7 +55,7 @@ internal static class RulePages
     /// <summary>Changes the rules in their order, up to the first that PD refuses.</summary>
     private static async Task<object?> ChangeAsync(PageRequest page, List<JsonInput> changes)
     {
-        var requests = changes.ConvertAll(ParseChange);
+        var requests = changes.Select(ParseChange).OfType<ChangePlacementRuleRequest>().ToList();
         await PageKeys.CheckEncodingAsync(page, requests.SelectMany(r => new[] { r.Rule.StartKey, r.Rule.EndKey }));
         // pd-ctl saves all rules that it has loaded. Those that are unchanged are left alone, among them the default rule,
         // which can't be changed.
@@ -73,8 +73,16 @@ internal static class RulePages
 
     private static ChangePlacementRuleRequest Removal(string id) => new() { Rule = new PlacementRule { Id = id }, Remove = true };
 
-    private static ChangePlacementRuleRequest ParseChange(JsonInput body)
+    /// <returns>Null if there is nothing to change.</returns>
+    private static ChangePlacementRuleRequest? ParseChange(JsonInput body)
     {
+        // TiDB deletes the rule for TiFlash of every table that it has dropped. There are no such rules.
+        if (body["group_id"].Text() == TidbRulePages.TiFlashGroup && body["action"].Text() == "del")
+        {
+            body.ReadAll();
+            return null;
+        }
+
         if (body["group_id"].Text() != Group)
             throw Invalid($"group_id must be {Group}: there are no other groups of rules");
         body.AcceptUnset("index", "override", "location_labels", "isolation_level", "is_witness", "delete_by_id_prefix");

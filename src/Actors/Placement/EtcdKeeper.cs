@@ -1,0 +1,197 @@
+using Akka.Actor;
+using Akka.Event;
+using Akka.Pattern;
+using Akka.Persistence;
+using Google.Protobuf;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Etcd;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Etcdserverpb;
+
+namespace TiKvActors.Actors.Placement;
+
+/// <summary>
+/// The actor around <see cref="EtcdServer{TCaller}"/>. It starts and stops with PD, but has its own thread and its own journal in the meta
+/// group, so timestamps don't wait for it.
+/// </summary>
+internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
+{
+    /// <summary>Tells PD whether a TiDB uses the cluster. Sent after the recovery, and after each change.</summary>
+    public sealed record TidbPresence(bool IsPresent);
+
+    private sealed class Tick
+    {
+        public static readonly Tick Instance = new();
+    }
+
+    private sealed record JournalEnd(long SequenceNr);
+
+    /// <summary>The size of the events after which a snapshot is saved, however few they are.</summary>
+    private const long SnapshotBytes = 16 << 20;
+
+    /// <summary>The number of events between two snapshots.</summary>
+    private const long SnapshotEvents = 5_000;
+
+    /// <summary>
+    /// The key that a TiDB creates when it starts, and that stays when it stops. A TiDB in a keyspace adds a prefix, and doesn't advance
+    /// the safe points.
+    /// </summary>
+    private static readonly ByteString _tidbKey = ByteString.CopyFromUtf8("/tidb/ddl/global_schema_version");
+
+    private readonly MetaClient _group = MetaClient.Get(Context.System);
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly IActorRef _pd;
+    private readonly ResponseHeader _header;
+    private readonly EtcdStore _store;
+
+    /// <summary>Null during the recovery.</summary>
+    private EtcdServer<IActorRef>? _server;
+    private bool? _hasTidb;
+    private (long Events, long Bytes) _sinceSnapshot;
+
+    public EtcdKeeper(IActorRef pd, ulong clusterId, PdSettings settings)
+    {
+        _pd = pd;
+        _header = new ResponseHeader { ClusterId = clusterId, MemberId = _group.MemberAt(settings.Config.Address) ?? 0, RaftTerm = 1 };
+        _store = new EtcdStore(settings.Etcd, new Random());
+        JournalPluginId = "akka.persistence.journal.replicated";
+        SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
+    }
+
+    public static EtcdResponse NotServing => new() { Error = EtcdError.NotServing };
+
+    public override string PersistenceId => "pd-etcd";
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    /// <summary>Returns a supervisor that starts a new incarnation when one stops.</summary>
+    public static Props Props(IActorRef pd, ulong clusterId, PdSettings settings)
+    {
+        var keeper = Akka.Actor.Props.Create(() => new EtcdKeeper(pd, clusterId, settings)).WithDispatcher("tikv.dispatchers.etcd");
+        return BackoffSupervisor.Props(
+            Backoff.OnStop(keeper, "keeper", settings.RestartBackoff, settings.RestartBackoffMax, randomFactor: 0.2, maxNrOfRetries: -1)
+                .WithAutoReset(settings.RestartBackoffMax)
+                .WithDefaultStoppingStrategy()
+                .WithReplyWhileStopped(NotServing));
+    }
+
+    protected override void OnRecover(object message)
+    {
+        switch (message)
+        {
+            case SnapshotOffer { Snapshot: EtcdSnapshot snapshot }:
+                _store.Restore(snapshot);
+                break;
+            case EtcdChanged changes:
+                _store.Replay(changes);
+                Count(changes);
+                break;
+            case RecoveryCompleted:
+                _server = new EtcdServer<IActorRef>(_store, _header);
+                ReportTidb();
+                Self.Tell(Tick.Instance);
+                break;
+        }
+    }
+
+    protected override void OnCommand(object message)
+    {
+        switch (message)
+        {
+            case EtcdRequest request:
+                if (_server!.Enqueue(Sender, request) is { } refusal)
+                    Sender.Tell(refusal);
+                BeginRound();
+                break;
+            case Tick:
+                BeginRound();
+                break;
+            case JournalEnd end when end.SequenceNr == LastSequenceNr:
+                EndRound();
+                break;
+            case JournalEnd:
+                Stop("another incarnation has written to its journal");
+                break;
+            case Status.Failure failure:
+                Stop(failure.Cause.GetBaseException().Message);
+                break;
+            case SaveSnapshotSuccess saved:
+                DeleteMessages(saved.Metadata.SequenceNr);
+                DeleteSnapshots(new SnapshotSelectionCriteria(saved.Metadata.SequenceNr - 1));
+                break;
+            case SaveSnapshotFailure failure:
+                _log.PdSnapshotNotSaved(failure.Cause);
+                break;
+            // The deletions after the next snapshot make up for failed ones.
+            case DeleteMessagesSuccess or DeleteMessagesFailure or DeleteSnapshotsSuccess or DeleteSnapshotsFailure:
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void BeginRound()
+    {
+        if (_server!.TryBeginRound(_group.Clock.Now, out var changes))
+            Confirm(changes);
+        else if (_server.NeedsTicks && !Timers.IsTimerActive(Tick.Instance))
+            Timers.StartSingleTimer(Tick.Instance, Tick.Instance, EtcdServer<IActorRef>.TickInterval);
+    }
+
+    private void Confirm(EtcdChanged? changes)
+    {
+        if (changes is not null)
+        {
+            Count(changes);
+            PersistAsync(changes, _ => EndRound());
+            return;
+        }
+
+        var query = new MetaQuery { ReadHighestSequenceNr = new() { PersistenceId = PersistenceId } };
+        _group.QueryAsync(PersistenceId, query).PipeTo(Self, success: answer => new JournalEnd(answer.HighestSequenceNr));
+    }
+
+    private void EndRound()
+    {
+        ReportTidb();
+        foreach (var (caller, response) in _server!.EndRound(_group.Clock.Now))
+            caller.Tell(response);
+        if (_sinceSnapshot is { Events: >= SnapshotEvents } or { Bytes: >= SnapshotBytes })
+        {
+            SaveSnapshot(_store.ToSnapshot());
+            _sinceSnapshot = default;
+        }
+
+        BeginRound();
+    }
+
+    private void Count(EtcdChanged changes) => _sinceSnapshot = (_sinceSnapshot.Events + 1, _sinceSnapshot.Bytes + changes.CalculateSize());
+
+    private void ReportTidb()
+    {
+        var hasTidb = _store.Keys.Find(_tidbKey) is not null;
+        if (hasTidb != _hasTidb)
+            _pd.Tell(new TidbPresence(hasTidb));
+        _hasTidb = hasTidb;
+    }
+
+    private void Stop(string why)
+    {
+        _log.EtcdRestarts(why);
+        Context.Stop(Self);
+    }
+
+    protected override void PostStop()
+    {
+        foreach (var (caller, response) in _server?.Stop() ?? [])
+            caller.Tell(response);
+        base.PostStop();
+    }
+
+    protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) => Stop(cause.GetBaseException().Message);
+
+    protected override void OnPersistRejected(Exception cause, object @event, long sequenceNr) => Stop(cause.GetBaseException().Message);
+
+    protected override void OnRecoveryFailure(Exception reason, object? message = null) => Stop(reason.GetBaseException().Message);
+}
