@@ -41,7 +41,8 @@ public partial class ManifestsTests
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [
-        "ClusterReportRequest", "GetClusterInfoRequest", "GetClusterInfoResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse",
+        "ClusterReportRequest", "GetClusterInfoRequest", "GetClusterInfoResponse", "GetExternalTimestampRequest",
+        "GetExternalTimestampResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse",
         "PutRowsRequest", "RegionResponse", "SlowRequest", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse",
         "SplitRegionsRequest", "SplitRegionsResponse",
         "WatchGlobalConfigRequest", "WatchGlobalConfigResponse",

@@ -91,6 +91,11 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         return Task.FromResult(new LoadGlobalConfigResponse { Items = { missing }, Revision = 1 });
     }
 
+    /// <summary>Answers 0, which means unset. TiDB reads this timestamp for every <c>SHOW VARIABLES</c>.</summary>
+    public override async Task<GetExternalTimestampResponse> GetExternalTimestamp(
+        GetExternalTimestampRequest request, ServerCallContext context) =>
+        new() { Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header };
+
     public override Task WatchGlobalConfig(
         WatchGlobalConfigRequest request, IServerStreamWriter<WatchGlobalConfigResponse> responseStream, ServerCallContext context) =>
         Task.Delay(Timeout.Infinite, context.CancellationToken);

@@ -14,7 +14,7 @@ internal static class TidbRulePages
     /// <summary>The rank that TiDB wants this group to have.</summary>
     private const int TiFlashIndex = 120;
 
-    private const string NoLabels = "labels of regions, and with them TiDB's table attributes and fast index creation, are not supported";
+    private const string NoLabels = "region labels are not supported, so TiDB cannot use table attributes or fast index creation";
 
     private static readonly object[] _none = [];
 
@@ -39,7 +39,7 @@ internal static class TidbRulePages
         foreach (var bundle in page.Body.Items())
         {
             if (!bundle["group_id"].Text().StartsWith("TiDB_", StringComparison.Ordinal) || bundle["rules"].Items().Count > 0)
-                throw Invalid("bundles of placement rules, and with them TiDB's placement policies, are not supported");
+                throw Invalid("bundles of placement rules are not supported, so TiDB cannot use placement policies");
             bundle.Skip("group_index", "group_override");
         }
 
