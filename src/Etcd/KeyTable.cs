@@ -56,8 +56,11 @@ internal sealed class KeyTable
     /// <param name="pair">The key's new state, in the current or the next revision. Version 0 deletes the key.</param>
     public void Write(KeyValue pair)
     {
-        var deletes = pair.Version == 0;
-        Record(new Event { Type = deletes ? Event.Types.EventType.Delete : Event.Types.EventType.Put, Kv = pair, PrevKv = Find(pair.Key) });
+        var (deletes, previous) = (pair.Version == 0, Find(pair.Key));
+        // A transaction can put a key and then delete it. No client sees the state in between.
+        if (previous?.ModRevision == pair.ModRevision)
+            previous = _history[_history.FindIndex(IndexOf(pair.ModRevision), change => change.Kv.Key == pair.Key)].PrevKv;
+        Record(new Event { Type = deletes ? Event.Types.EventType.Delete : Event.Types.EventType.Put, Kv = pair, PrevKv = previous });
         Set(pair.Key, deletes ? null : pair);
         Revision = pair.ModRevision;
     }

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
 using TiKvActors.Protocol.Mvccpb;
@@ -86,6 +87,9 @@ internal sealed class WatchSet(long streamId)
 
     private WatchResponse Create(WatchCreateRequest watch, ResponseHeader header)
     {
+        // No key is empty, so etcd takes that for the smallest key.
+        if (watch.Key.IsEmpty)
+            watch.Key = ByteString.CopyFrom(0);
         if (WhyRefused(watch) is { } why)
             return new WatchResponse { Header = header, WatchId = NoWatch, Created = true, Canceled = true, CancelReason = why };
         if (watch.WatchId == 0)
