@@ -1,11 +1,12 @@
+using TiKvActors.Simulation.Etcd;
 using TiKvActors.Simulation.Stores;
 using TiKvActors.Simulation.Timestamps;
 
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, or the timestamp oracle. The same seed
-/// means a different run on each level.
+/// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, the timestamp oracle, or etcd's API.
+/// The same seed means a different run on each level.
 /// </summary>
 internal sealed record SimLevel(
     string Name, int DefaultSteps, IReadOnlyList<string> Profiles, IReadOnlyList<string> Probes,
@@ -20,6 +21,7 @@ internal sealed record SimLevel(
             StoreSimulation.RunWithMerges),
         new("timestamps", TimestampSimulation.DefaultSteps, TimestampSimulation.Profiles, TimestampSimulation.Probes,
             TimestampSimulation.Run),
+        new("etcd", EtcdSimulation.DefaultSteps, EtcdSimulation.Profiles, EtcdSimulation.Probes, EtcdSimulation.Run),
     ];
 
     public SimResult Run(int seed, string? profile, int steps, TextWriter? trace)
