@@ -136,7 +136,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     /// <param name="sum">The sum that the stores have computed. A restore compares it with the rows.</param>
     public async Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
     {
-        // In a node, the caller may be on the thread that polls all sockets, and compressing a file takes too long for that.
+        // In a node, the caller may be on a socket's I/O thread, which compressing a file would block for too long.
         await Task.Yield();
         var file = $"{Guid.NewGuid():N}.rows";
         _written.Enqueue(file);
