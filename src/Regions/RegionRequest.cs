@@ -64,6 +64,12 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// </summary>
     public virtual bool IsQuick => false;
 
+    /// <summary>
+    /// True if the last <see cref="Execute"/> has done only a slice of a scan. The reader then calls it again with the same snapshot, after
+    /// the reads that have arrived meanwhile. The request keeps no cursor open in between.
+    /// </summary>
+    public bool HasNextSlice { get; set; }
+
     /// <summary>The timestamp at which transactional rows are read; 0 = none, 2^64-1 = the latest.</summary>
     public virtual ulong ReadTs => 0;
 

@@ -88,6 +88,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         Txn<ScanRequest>(
             (m, keys) => m.Reverse ? keys.CheckRange(m.EndKey, m.StartKey) : keys.CheckRange(m.StartKey, m.EndKey),
             (m, at) => new KvScan(m, at.Deadline, at.Scope)),
+        Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) => new CoprocessorRead(m, at.Deadline, at.Scope)),
         Txn<ScanLockRequest>((m, keys) => m.AllKeyspaces ? null : keys.CheckRange(m.StartKey, m.EndKey),
             (m, at) => new KvScanLock(m, at.Deadline, at.Scope)),
         Txn<MvccGetByKeyRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new MvccGetByKey(m, at.Deadline, at.Scope)),

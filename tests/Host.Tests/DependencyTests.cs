@@ -19,7 +19,9 @@ public class DependencyTests
     [InlineData("TiKvActors.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf",
         "TiKvActors.Monitoring")]
-    [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
+    [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf",
+        "TiKvActors.Coprocessor")]
+    [InlineData("TiKvActors.Coprocessor", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf", "Cronos")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Etcd", "TiKvActors.Protocol", "Google.Protobuf")]

@@ -36,11 +36,8 @@ public class UnsupportedCommandsTests
         }
 
         var (field, error) = OnlyField(body);
-        // The facts have no fields of the coprocessor's messages. Field 4 of its response is the text other_error.
-        var fact = name == "Coprocessor" && field == 4
-            ? ["other_error", "string"]
-            : WireFactsTests.Csv("fields.csv").Single(r => r[1] == type && r[2] == $"{field}")[3..5];
-        Assert.Contains(fact[0], (string[])["error", "errors", "other_error"]);
+        var fact = WireFactsTests.Csv("fields.csv").Single(r => r[1] == type && r[2] == $"{field}")[3..5];
+        Assert.Contains(fact[0], (string[])["error", "errors"]);
         var text = fact[1] == "string" ? error.ToStringUtf8() : KeyError.Parser.ParseFrom(error).Abort;
         Assert.Matches($"^{name} .*is not supported", text);
     }

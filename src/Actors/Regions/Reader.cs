@@ -14,6 +14,7 @@ namespace TiKvActors.Actors.Regions;
 internal sealed class Reader : UntypedActor
 {
     /// <param name="Snapshot">Released once for this message.</param>
+    /// <param name="Tasks">Several gets, or one scan.</param>
     public sealed record Read(SharedSnapshot Snapshot, IReadOnlyList<ReadTask> Tasks, IActorRef Peer);
 
     /// <param name="Snapshot">Released once for this message.</param>
@@ -44,6 +45,12 @@ internal sealed class Reader : UntypedActor
                 {
                     if (RequestReader.Execute(task, read.Snapshot.Data, _clock, _events) is { } failed)
                         read.Peer.Tell(failed);
+                }
+
+                if (read.Tasks is [{ Request.HasNextSlice: true }])
+                {
+                    Self.Tell(read);
+                    break;
                 }
 
                 read.Snapshot.Release();

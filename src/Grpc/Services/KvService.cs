@@ -87,6 +87,9 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules) : Tikv.
         CheckSecondaryLocksRequest request, ServerCallContext context) =>
         AskAsync<CheckSecondaryLocksResponse>(request, context);
 
+    public override Task<Protocol.Coprocessorpb.Response> Coprocessor(Protocol.Coprocessorpb.Request request, ServerCallContext context) =>
+        AskAsync<Protocol.Coprocessorpb.Response>(request, context);
+
     public override Task<ScanLockResponse> KvScanLock(ScanLockRequest request, ServerCallContext context) =>
         AskAsync<ScanLockResponse>(request, context);
 

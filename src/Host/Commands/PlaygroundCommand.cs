@@ -64,18 +64,26 @@ internal static class PlaygroundCommand
             Description = "Run each store in its own process, which can be killed, "
             + "paused (SIGSTOP) and resumed (SIGCONT); the processes end with the playground"
         };
+        var tidb = new Option<FileInfo>("--tidb")
+        {
+            Description = "Also run this program, TiDB 8.5's tidb-server, which serves MySQL's protocol on port 4000",
+            HelpName = "PATH",
+        };
+        tidb.AcceptExistingOnly();
         var noGrpc = NoGrpc();
         var config = ConfigFile();
         var set = ServerCommand.Setting();
         var command = new Command(
             "playground", "Run a whole cluster on this machine until Ctrl-C\n\nExample: ./tkv playground --demo")
-            { demo, stores, pds, data, ephemeral, api, portOffset, noGrpc, processes, config, set };
+            { demo, tidb, stores, pds, data, ephemeral, api, portOffset, noGrpc, processes, config, set };
         command.Validators.Add(result =>
         {
             if (result.GetResult(data) != null && result.GetValue(ephemeral))
                 result.AddError("--data and --ephemeral cannot be used together");
             if (result.GetValue(demo) && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: not "v2" }]))
                 result.AddError("--demo cannot be used with --no-grpc, or with another --api than v2");
+            if (result.GetResult(tidb) != null && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: "v1ttl" }]))
+                result.AddError("--tidb cannot be used with --no-grpc or --api v1ttl");
         });
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -90,6 +98,7 @@ internal static class PlaygroundCommand
                 // The demo has raw and transactional keys, so the stores must refuse a directory of another mode.
                 ApiMode = isDemo ? "v2" : parsed.GetValue(api),
                 IsDemo = isDemo,
+                TidbProgram = parsed.GetValue(tidb)?.FullName,
                 PortOffset = parsed.GetValue(portOffset),
                 HasGrpc = !parsed.GetValue(noGrpc),
                 Processes = parsed.GetValue(processes),

@@ -72,6 +72,7 @@ public static class Tkv
             ServerCommand.Create(),
             RawCommand.Create(),
             TxnCommand.Create(),
+            TidbCommand.Create(),
             new BackupCommand().CreateBackup(),
             new BackupCommand().CreateRestore(),
             CtlCommand.Create(),

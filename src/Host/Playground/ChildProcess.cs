@@ -23,4 +23,11 @@ internal static class ChildProcess
             info.ArgumentList.Add(argument);
         return Process.Start(info)!;
     }
+
+    /// <summary>Sends a Unix signal, such as TERM.</summary>
+    public static async Task SignalAsync(Process process, string signal)
+    {
+        using var kill = Process.Start("kill", $"-{signal} {process.Id}");
+        await kill.WaitForExitAsync();
+    }
 }

@@ -138,8 +138,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     {
         if (_child is not { HasEnded: false } child)
             throw new CommandException(ExitCode.Failed, $"node {number} is not running");
-        using var kill = Process.Start("kill", string.Create(CultureInfo.InvariantCulture, $"-{signal} {child.Process.Id}"));
-        await kill.WaitForExitAsync();
+        await ChildProcess.SignalAsync(child.Process, signal);
     }
 
     private IEnumerable<string> Arguments()

@@ -22,6 +22,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private readonly Output _output;
     private readonly DirectoryInfo? _temporary;
     private readonly List<IPlaygroundNode> _nodes = [];
+    private readonly TidbProcess? _tidb;
 
     public PlaygroundCluster(PlaygroundOptions options, Output output)
     {
@@ -30,25 +31,48 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         if (options.DataDirectory == null)
             _temporary = Directory.CreateTempSubdirectory("tkv-playground-");
         _nodes.AddRange(options.Processes ? NodesInProcesses() : NodesInThisProcess());
+        if (options.TidbProgram is { } program)
+            _tidb = new TidbProcess(program, Path.Combine(Root, "tidb"), options.PortOffset);
     }
 
     /// <summary>Serves until it is cancelled.</summary>
     public async Task RunAsync(TextReader commands, CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
+        _tidb?.CheckPorts();
         await StartAsync();
         var running = _nodes.Where(n => n.IsRunning).ToList();
         await ServingAsync(running, cancellation);
-        _output.Line(Welcome.Addresses(_options, [.. running.Select(n => n.Number)], Root, watch.Elapsed));
+        if (_tidb is not null)
+        {
+            await WaitAsync(
+                _tidb.StartAsync(Welcome.Endpoints(_options), cancellation),
+                () => Task.FromResult($"TiDB is starting, which takes longest the first time; its log is {_tidb.LogFile}"));
+        }
+
+        _output.Line(Welcome.Addresses(_options, [.. running.Select(n => n.Number)], Root, watch.Elapsed, _tidb));
         _output.Flush();
         if (_options.Processes)
             _output.Message("processes: " + string.Join(", ", _nodes.Where(n => n.IsRunning).Select(Describe)));
         Say(Welcome.Hints(_options));
-        var executing = ExecuteCommandsAsync(commands, cancellation);
+        var executing = Task.WhenAll(ExecuteCommandsAsync(commands, cancellation), WatchTidbAsync(cancellation));
         if (_options.IsDemo)
             await RunDemoAsync(cancellation);
         await executing;
         _output.Message("stopping");
+    }
+
+    private async Task WatchTidbAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            if (_tidb is not null)
+                _output.Alert($"{await _tidb.EndedAsync(cancellation)}. The stores keep running; TiDB's log is {_tidb.LogFile}");
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            // The playground ends, and stops TiDB itself.
+        }
     }
 
     private async Task RunDemoAsync(CancellationToken cancellation)
@@ -67,6 +91,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        if (_tidb is not null)
+            await _tidb.DisposeAsync();
         await Task.WhenAll(_nodes.Select(n => n.StopAsync(handsOver: false)));
         foreach (var node in _nodes.OfType<IDisposable>())
             node.Dispose();
@@ -167,11 +193,17 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     }
 
     /// <summary>Waits for a step of the start. If that takes long, tells the user now and then what is missing.</summary>
-    private async Task<T> WaitAsync<T>(Task<T> step, Func<Task<string>> missing)
+    private async Task WaitAsync(Task step, Func<Task<string>> missing)
     {
         while (await Task.WhenAny(step, Task.Delay(_reportInterval)) != step)
             Say($"waiting: {await missing()}");
 
+        await step;
+    }
+
+    private async Task<T> WaitAsync<T>(Task<T> step, Func<Task<string>> missing)
+    {
+        await WaitAsync((Task)step, missing);
         return await step;
     }
 

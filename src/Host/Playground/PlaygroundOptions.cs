@@ -40,6 +40,9 @@ public sealed record PlaygroundOptions
     /// <summary>Whether the playground runs a small load of its own, on small regions.</summary>
     public bool IsDemo { get; init; }
 
+    /// <summary>The path of a <c>tidb-server</c> to run beside the cluster; null for none.</summary>
+    public string? TidbProgram { get; init; }
+
     /// <summary>Returns the user's settings, and the playground's own as their fallback.</summary>
     /// <exception cref="CommandException">A setting or the file is invalid.</exception>
     internal Config ReadSettings() => UserSettings.Combine(ReadSources());

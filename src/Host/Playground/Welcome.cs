@@ -7,13 +7,16 @@ internal static class Welcome
 {
     /// <summary>Returns the line for which scripts wait, and the addresses, beginning with the console's.</summary>
     /// <param name="running">The numbers of the stores that have started.</param>
-    public static string Addresses(PlaygroundOptions options, IReadOnlyList<int> running, string root, TimeSpan startTime)
+    public static string Addresses(
+        PlaygroundOptions options, IReadOnlyList<int> running, string root, TimeSpan startTime, TidbProcess? tidb = null)
     {
         var rows = new List<(string Name, string Text)>();
         if (running.Select(n => PlaygroundAddress.ManagementOf(n, options)).Where(m => m.Enabled).ToList() is [var first, .. var others])
             rows.Add(("Console", first.Url + (others.Count == 0 ? "" : $"   (also on {Ports([.. others.Select(m => m.Port)])})")));
         if (Endpoints(options) is { Length: > 0 } endpoints)
             rows.Add(("Clients", endpoints));
+        if (tidb is not null)
+            rows.Add(("SQL", $"mysql --host {PlaygroundAddress.Host} --port {tidb.Port} --user root --comments test"));
         var ports = Ports([.. running.Select(n => PlaygroundAddress.PublicPortOf(n, options))]);
         rows.Add(("Nodes", $"{PlaygroundAddress.Host}, {ports} (actor protocol)"));
         rows.Add(("Data", options.DataDirectory is null ? $"{root} (removed at the end)" : root));
@@ -29,6 +32,7 @@ internal static class Welcome
         var endpoint = options.PortOffset == 0 ? "" : $" --endpoint {PlaygroundAddress.GrpcOf(1, options).PdAddress}";
         var commands = options.IsDemo
             ? $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n"
+            : options.TidbProgram is not null ? "Try it in a second terminal, with the mysql command above.\n"
             : Endpoints(options).Length > 0 ? $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n"
             : "";
         var store = Math.Min(2, options.Stores);
@@ -36,7 +40,7 @@ internal static class Welcome
     }
 
     /// <summary>Returns PD's addresses as clients take them; empty if the playground serves no clients.</summary>
-    private static string Endpoints(PlaygroundOptions options) => string.Join(
+    public static string Endpoints(PlaygroundOptions options) => string.Join(
         ',',
         Enumerable.Range(1, options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, options)).Where(g => g.Enabled).Select(g => g.PdAddress));
 

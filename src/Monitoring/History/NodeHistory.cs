@@ -82,6 +82,9 @@ internal sealed class NodeHistory
         sum.CpuMicros += next.CpuMicros;
         sum.ReadP99Micros = Math.Max(sum.ReadP99Micros, next.ReadP99Micros);
         sum.WriteP99Micros = Math.Max(sum.WriteP99Micros, next.WriteP99Micros);
+        sum.CoprocessorRequests += next.CoprocessorRequests;
+        sum.CoprocessorKeys += next.CoprocessorKeys;
+        sum.CoprocessorP99Micros = Math.Max(sum.CoprocessorP99Micros, next.CoprocessorP99Micros);
         (sum.UsedBytes, sum.AvailableBytes) = (next.UsedBytes, next.AvailableBytes);
         (sum.Leaders, sum.MemoryBytes) = (next.Leaders, next.MemoryBytes);
     }

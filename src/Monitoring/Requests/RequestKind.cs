@@ -44,6 +44,7 @@ internal sealed class RequestKind
         Read<MvccGetByKeyRequest>("mvcc_get_by_key", m => (m.Key, 0)),
         Read<MvccGetByStartTsRequest>("mvcc_get_by_start_ts", m => (null, m.StartTs)),
         Read<ReadIndexRequest>("read_index", m => (null, m.StartTs)),
+        Read<Protocol.Coprocessorpb.Request>("coprocessor", m => (m.Ranges.FirstOrDefault()?.Start, m.StartTs)),
         Read<ExportRowsRequest>("export_rows", m => (m.StartKey, m.Version)),
         Write<ImportRowsRequest>("import_rows", m => (null, m.ImportId)),
         Write<FenceRegionRequest>("fence_region", _ => default),

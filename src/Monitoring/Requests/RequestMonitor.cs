@@ -19,6 +19,8 @@ public sealed class RequestMonitor : IDisposable
     private readonly SlowLog _slowLog;
     private readonly RecentLatencies _reads = new();
     private readonly RecentLatencies _writes = new();
+    private readonly RecentLatencies _coprocessor = new();
+    private ulong _coprocessorKeys;
     private long _errors;
 
     /// <param name="node">host:port of the node.</param>
@@ -46,6 +48,8 @@ public sealed class RequestMonitor : IDisposable
         sample.Errors = (ulong)Interlocked.Exchange(ref _errors, 0);
         (sample.Reads, sample.ReadP99Micros) = _reads.Take();
         (sample.Writes, sample.WriteP99Micros) = _writes.Take();
+        (sample.CoprocessorRequests, sample.CoprocessorP99Micros) = _coprocessor.Take();
+        sample.CoprocessorKeys = Interlocked.Exchange(ref _coprocessorKeys, 0);
     }
 
     /// <summary>Returns the latest slow requests, newest first. The caller must not change them.</summary>
@@ -77,6 +81,12 @@ public sealed class RequestMonitor : IDisposable
             if (result.IsFailure)
                 Interlocked.Increment(ref _errors);
             Metrics.AddRequest(kind, result, seconds);
+        }
+
+        if (response is Protocol.Coprocessorpb.Response { ExecDetailsV2: var cost })
+        {
+            _coprocessor.Add(seconds);
+            Interlocked.Add(ref _coprocessorKeys, cost?.ScanDetailV2.TotalVersions ?? 0);
         }
 
         Metrics.AddStages(kind, timeline);

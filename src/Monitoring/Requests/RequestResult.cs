@@ -42,6 +42,7 @@ internal sealed class RequestResult
     public static RequestResult Of(IMessage response) => response switch
     {
         IRegionResponse { RegionError: { } error } => _regionErrors[(int)error.Kind()],
+        Protocol.Coprocessorpb.Response { Locked: not null } => _locked,
         IErrorTextResponse text => text.Error.Length == 0 ? _ok : _refused,
         IKeyErrorResponse { Error: { } error } => Of(error),
         IKeyErrorsResponse { Errors: [var error, ..] } => Of(error),

@@ -65,6 +65,16 @@ public static class Memcomparable
         return key;
     }
 
+    /// <summary>Decodes a key into a buffer that is at least as long as the encoded key, and returns it.</summary>
+    /// <exception cref="FormatException">The bytes are not exactly one encoded key.</exception>
+    public static ReadOnlyMemory<byte> Decode(ReadOnlySpan<byte> encoded, byte[] buffer)
+    {
+        if (!TryMeasure(encoded, out var keyLength, out var consumed) || consumed != encoded.Length)
+            throw new FormatException($"not a memcomparable key: {KeyText.Brief(encoded)}");
+        CopyGroups(encoded, buffer.AsSpan(0, keyLength));
+        return buffer.AsMemory(0, keyLength);
+    }
+
     private static bool TryMeasure(ReadOnlySpan<byte> encoded, out int keyLength, out int consumed)
     {
         keyLength = 0;

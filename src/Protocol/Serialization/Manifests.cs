@@ -96,6 +96,8 @@ public static class Manifests
         ("BIr", ImportRowsResponse.Descriptor),
         ("BF", FenceRegionRequest.Descriptor),
         ("BFr", FenceRegionResponse.Descriptor),
+        ("COP", Coprocessorpb.Request.Descriptor),
+        ("COPr", Coprocessorpb.Response.Descriptor),
         ("CL", CheckLeaderRequest.Descriptor),
         ("CLr", CheckLeaderResponse.Descriptor),
         ("ST", StoreSafeTSRequest.Descriptor),

@@ -20,7 +20,6 @@ public static class UnsupportedCommands
         var body = command switch
         {
             5 => Field(2, Text("Import")),
-            22 => Field(4, Text("Coprocessor")),
             34 => Field(2, Text("RawCoprocessor")),
             37 => Field(2, Abort("Flush (pipelined transactions)")),
             38 => Field(2, Abort("BufferBatchGet (pipelined transactions)")),

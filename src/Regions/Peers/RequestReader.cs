@@ -35,6 +35,7 @@ internal static class RequestReader
     public static void Answer(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock)
     {
         var began = clock.Now;
+        task.Request.HasNextSlice = false;
         if (task.Request.Deadline <= began)
         {
             task.Request.Fail(RegionErrors.DeadlineExceeded());

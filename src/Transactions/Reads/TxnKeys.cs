@@ -12,8 +12,9 @@ namespace TiKvActors.Transactions.Reads;
 /// </summary>
 internal readonly struct TxnKeys
 {
+    public const int PrefixBytes = 4;
+
     private const byte TxnPrefix = TxnKeySpace.TxnPrefix;
-    private const int PrefixBytes = 4;
 
     // The ranges that requests of V1 may use in a cluster of mode v2, in region keys.
     private static readonly (ByteString Start, ByteString End)[] BesideV2 =
@@ -54,10 +55,8 @@ internal readonly struct TxnKeys
     /// </summary>
     public string? CheckRange(ByteString start, ByteString end)
     {
-        if (HasKeyspacePrefix && !IsWithinKeyspace(start, end))
-            return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is not within one keyspace: "
-                + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
-                + "or the range must end where the next keyspace begins";
+        if (CheckKeyspace(start, end) is { } refusal)
+            return refusal;
         // A bound may be one byte longer than a key, because a scan continues from the successor of the last key that it found.
         var longest = RequestLimits.MaxKeyBytes + 1 + (HasKeyspacePrefix ? PrefixBytes : 0);
         foreach (var bound in (ReadOnlySpan<ByteString>)[start, end])
@@ -70,6 +69,12 @@ internal readonly struct TxnKeys
             ? null
             : $"inverted range: start {KeyText.Brief(start.Span)} is greater than end {KeyText.Brief(end.Span)}";
     }
+
+    /// <summary>Checks only that a range is within one keyspace.</summary>
+    public string? CheckKeyspace(ByteString start, ByteString end) => !HasKeyspacePrefix || IsWithinKeyspace(start, end) ? null
+        : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is not within one keyspace: "
+            + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
+            + "or the range must end where the next keyspace begins";
 
     /// <summary>
     /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have accepted the range.

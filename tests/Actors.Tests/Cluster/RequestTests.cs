@@ -176,8 +176,8 @@ public sealed class RequestTests(ThreeNodes shared)
                 0 => BatchCommandsCases.ToRequest(new BatchCommandsEmptyRequest { TestId = id }),
                 // A request type that this program does not know.
                 5 => new BatchCommandsRequest.Types.Request(),
-                // Field 22, a request for the coprocessor.
-                7 => BatchCommandsRequest.Types.Request.Parser.ParseFrom([0xB2, 0x01, 0x00]),
+                // Field 34, a request for a raw coprocessor.
+                7 => BatchCommandsRequest.Types.Request.Parser.ParseFrom([0x92, 0x02, 0x00]),
                 _ => BatchCommandsCases.ToRequest(
                     new RawPutRequest { Context = context, Key = Key($"b{id}"), Value = ByteString.CopyFromUtf8("1") }),
             });

@@ -128,11 +128,11 @@ test('a split, and the region error that tells of it', async () => {
 });
 
 test('what is not there yet', async () => {
-  const path = '/tikvpb.Tikv/Coprocessor';
+  const path = '/tikvpb.Tikv/RawCoprocessor';
   const Other = grpc.makeGenericClientConstructor({
-    Coprocessor: { path, requestStream: false, responseStream: false, requestSerialize: b => b, responseDeserialize: b => b } });
+    RawCoprocessor: { path, requestStream: false, responseStream: false, requestSerialize: b => b, responseDeserialize: b => b } });
   const other = new Other(settings.stores[0], insecure);
-  assert.equal(await codeOf(other, 'Coprocessor', Buffer.alloc(0)), 12);
+  assert.equal(await codeOf(other, 'RawCoprocessor', Buffer.alloc(0)), 12);
   other.close();
 });
 

@@ -1,0 +1,29 @@
+namespace TiKvActors.Coprocessor.Types;
+
+/// <summary>A value of MySQL's type TIME: up to 838 hours, with a sign. Its parts have no sign.</summary>
+internal readonly record struct SqlDuration(long Nanoseconds)
+{
+    public long TotalSeconds => Nanoseconds / 1_000_000_000;
+
+    public long Hour => Math.Abs(TotalSeconds) / 3600;
+
+    public long Minute => Math.Abs(TotalSeconds) / 60 % 60;
+
+    public long Second => Math.Abs(TotalSeconds) % 60;
+
+    public long Microsecond => Math.Abs(Nanoseconds / 1000) % 1_000_000;
+
+    /// <summary>Rounds to a number of fractional digits. TiDB rounds halves up, also those of negative values.</summary>
+    public SqlDuration Round(int fsp)
+    {
+        var unit = (long)SqlDecimal.PowerOfTen(9 - fsp);
+        var (units, rest) = Math.DivRem(Nanoseconds + unit / 2, unit);
+        return new SqlDuration((rest < 0 ? units - 1 : units) * unit);
+    }
+
+    /// <summary>Returns the digits as one number, such as 235959.5.</summary>
+    public SqlDecimal ToNumber(int fsp) => NumberText.ParseDecimal(Format(fsp).Replace(":", ""), out _);
+
+    public string Format(int fsp) =>
+        $"{(Nanoseconds < 0 ? "-" : "")}{Hour:00}:{Minute:00}:{Second:00}{(fsp == 0 ? "" : $".{Microsecond:000000}"[..(fsp + 1)])}";
+}
