@@ -42,13 +42,13 @@ public sealed class JobTests
     public void Index_statistics_have_even_buckets_and_the_most_frequent_value()
     {
         var values = Enumerable.Range(0, 100).SelectMany(value => Enumerable.Repeat((byte)value, value == 42 ? 9 : 1));
-        var request = new AnalyzeReq { IdxReq = new() { Version = 2, NumColumns = 1, BucketSize = 4, TopNSize = 1, SketchSize = 1000 } };
+        var request = new AnalyzeReq { IdxReq = new() { NumColumns = 1, BucketSize = 4, TopNSize = 1, SketchSize = 1000 } };
         var result = AnalyzeIndexResp.Parser.ParseFrom(
             Run(Job.AnalyzeType, request, values.Select(v => Pair([.. new byte[19], 9, v], []))));
 
         Assert.Equal((100, 100), (result.Hist.Ndv, result.Collector.FmSketch.Hashset.Count));
         Assert.Equal(
-            [(0, 31, 32), (32, 55, 64), (56, 87, 96), (88, 99, 108)],
+            [(0, 31, 32), (32, 58, 67), (59, 90, 99), (91, 99, 108)],
             result.Hist.Buckets.Select(b => ((int)b.LowerBound[1], (int)b.UpperBound[1], (int)b.Count)));
         Assert.Equal([(42, 9)], result.Cms.TopN.Select(top => ((int)top.Data[1], (int)top.Count)));
     }

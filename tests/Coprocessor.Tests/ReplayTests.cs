@@ -42,7 +42,7 @@ public sealed class ReplayTests
 
     private static AnalyzeReq AnalysisOf(Executor scan) => scan.TblScan is { } table
         ? new() { Tp = AnalyzeType.TypeFullSampling, ColReq = new() { ColumnsInfo = { table.Columns.Clone() }, SampleSize = 3 } }
-        : new() { IdxReq = new() { Version = 2, NumColumns = 1, BucketSize = 3, TopNSize = 2 } };
+        : new() { IdxReq = new() { NumColumns = 1, BucketSize = 3, TopNSize = 2 } };
 
     /// <summary>Changes a few numbers in a message. Unlike most damaged bytes, that gets past the parser.</summary>
     private static IMessage Scramble(IMessage message, Random random)

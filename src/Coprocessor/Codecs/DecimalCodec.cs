@@ -43,7 +43,7 @@ internal static class DecimalCodec
     public static void Write(ArrayBufferWriter<byte> output, SqlDecimal value)
     {
         var (scale, magnitude) = (value.Scale, BigInteger.Abs(value.Coefficient));
-        var first = Math.Max(value.IntegerDigits, scale == 0 ? 1 : 0);
+        var first = Math.Max(value.Width, scale == 0 ? 1 : 0);
         output.Write([(byte)(first + scale), (byte)scale]);
         for (int position = first, digits; position > -scale; position -= digits)
         {
@@ -60,7 +60,7 @@ internal static class DecimalCodec
         var count = SqlDecimal.WordsOf(value.Width) + value.FractionWords;
         if (count > SqlDecimal.MaxWords)
             throw SqlException.OutOfRange("DECIMAL", value.ToString());
-        output.Write([(byte)value.Width, (byte)value.Scale, (byte)value.DisplayScale, (byte)(value.Sign < 0 ? 1 : 0)]);
+        output.Write([(byte)value.Width, (byte)value.Scale, (byte)value.DisplayScale, (byte)(value.IsNegative ? 1 : 0)]);
         Span<int> words = stackalloc int[SqlDecimal.MaxWords];
         for (var rest = BigInteger.Abs(value.Coefficient); !rest.IsZero; rest /= WordBase)
             words[--count] = (int)(rest % WordBase);

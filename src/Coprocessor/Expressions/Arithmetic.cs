@@ -75,12 +75,12 @@ internal static class Arithmetic
             a, "DIV", b)));
         table.Add("ModDecimal", call => Divide(call, Kind.Decimal, (a, b) => a.Decimal.Remainder(b.Decimal)));
         table.Add("UnaryMinusDecimal", Kind.Decimal, a => a.Decimal.Negate());
-        table.Add("AbsDecimal", Kind.Decimal, a => a.Decimal.Sign < 0 ? SqlDecimal.Zero.Subtract(a.Decimal) : a);
+        table.Add("AbsDecimal", Kind.Decimal, a => a.Decimal.IsNegative ? SqlDecimal.Zero.Subtract(a.Decimal) : a);
         table.Add("RoundDec", Kind.Decimal, a => SqlDecimal.Of(a.Decimal.Round(0).IntegerPart));
     }
 
-    private static Evaluator Divide(Call call, Kind kind, Func<Datum, Datum, Datum> divide) =>
-        call.Map(kind, kind, (a, b) => ControlFlow.IsTrue(b, call.Session) ? divide(a, b) : call.Session.DivideByZero());
+    private static Evaluator Divide(Call call, Kind kind, Func<Datum, Datum, Datum> divide) => call.Map(kind, kind, (a, b) =>
+        (kind == Kind.Decimal ? b.Decimal.Sign != 0 : ControlFlow.IsTrue(b, call.Session)) ? divide(a, b) : call.Session.DivideByZero());
 
     private static SqlDecimal Quotient(Datum a, Datum b, int minScale, Session session)
     {

@@ -48,7 +48,7 @@ internal abstract class Job
                 AnalyzeType => AnalyzeReq.Parser.ParseFrom(input) switch
                 {
                     { Tp: Tipb.AnalyzeType.TypeFullSampling, ColReq: { } columns } => new TableStatisticsJob(columns, new Random(seed)),
-                    { Tp: Tipb.AnalyzeType.TypeIndex, IdxReq: { Version: 2 } index } => new IndexStatisticsJob(index),
+                    { Tp: Tipb.AnalyzeType.TypeIndex, IdxReq: { } index } => new IndexStatisticsJob(index),
                     _ => throw new RefusalException("the store collects only statistics of version 2: set tidb_analyze_version = 2"),
                 },
                 _ => throw new RefusalException($"coprocessor requests of type {type} are not supported"),

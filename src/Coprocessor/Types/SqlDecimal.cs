@@ -24,6 +24,11 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
 
     public int Sign => Coefficient.Sign;
 
+    /// <summary>The sign of a product that is too small to have any digits; otherwise 0. TiDB doesn't take it for zero.</summary>
+    public int UnderflowSign { get; private init; }
+
+    public bool IsNegative => Sign + UnderflowSign < 0;
+
     public int FractionWords => WordsOf(Scale);
 
     /// <summary>The number of digits before the point, without leading zeros.</summary>
@@ -49,13 +54,13 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         return Of(sign * (_powers[integerDigits + scale] - 1), scale);
     }
 
-    public SqlDecimal Negate() => this with { Coefficient = -Coefficient };
+    public SqlDecimal Negate() => this with { Coefficient = -Coefficient, UnderflowSign = -UnderflowSign };
 
     /// <exception cref="SqlException">The sum has too many digits.</exception>
-    public SqlDecimal Add(SqlDecimal other) => Combine(other, isDifference: Sign < 0 != other.Sign < 0);
+    public SqlDecimal Add(SqlDecimal other) => Combine(other, isDifference: IsNegative != other.IsNegative);
 
     /// <inheritdoc cref="Add"/>
-    public SqlDecimal Subtract(SqlDecimal other) => Combine(other.Negate(), isDifference: Sign < 0 == other.Sign < 0);
+    public SqlDecimal Subtract(SqlDecimal other) => Combine(other.Negate(), isDifference: IsNegative == other.IsNegative);
 
     /// <exception cref="SqlException">The product has too many digits before the point.</exception>
     public SqlDecimal Multiply(SqlDecimal other)
@@ -69,11 +74,12 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         var kept = shorter.FractionWords - (FractionWords + other.FractionWords - words) / 2;
         var product = shorter.WithFractionWords(kept) * longer.WithFractionWords(words - kept);
         var displayScale = Math.Min(DisplayScale + other.DisplayScale, MaxScale);
-        if (product.IsZero && Sign < 0 != other.Sign < 0)
+        if (product.IsZero && IsNegative != other.IsNegative)
             return ZeroOf(displayScale);
         var scale = Math.Min(Math.Min(Scale + other.Scale, MaxScale + 1), words * WordDigits);
         var integerWords = Math.Max(Math.Sign(Width + other.Width), WordsOf(DigitsOf(product)) - words);
-        return new(Shift(product, WordsOf(scale) - words), scale, displayScale, integerWords * WordDigits);
+        var digits = Shift(product, WordsOf(scale) - words);
+        return new(digits, scale, displayScale, integerWords * WordDigits) { UnderflowSign = product.Sign - digits.Sign };
     }
 
     /// <param name="divisor">Not zero.</param>
@@ -124,7 +130,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     public int CompareTo(SqlDecimal? other)
     {
         var words = Math.Max(FractionWords, other!.FractionWords);
-        return WithFractionWords(words).CompareTo(other.WithFractionWords(words));
+        return IsNegative == other.IsNegative ? WithFractionWords(words).CompareTo(other.WithFractionWords(words)) : IsNegative ? -1 : 1;
     }
 
     public double ToDouble() => double.Parse(Round(DisplayScale).ToString(), CultureInfo.InvariantCulture);
@@ -133,7 +139,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     {
         var fraction = FractionWords * WordDigits;
         var digits = BigInteger.Abs(Coefficient).ToString(CultureInfo.InvariantCulture).PadLeft(fraction + 1, '0');
-        return $"{(Sign < 0 ? "-" : "")}{digits[..^fraction]}{(Scale > 0 ? "." : "")}{digits.AsSpan(digits.Length - fraction, Scale)}";
+        return $"{(IsNegative ? "-" : "")}{digits[..^fraction]}{(Scale > 0 ? "." : "")}{digits.AsSpan(digits.Length - fraction, Scale)}";
     }
 
     private static SqlDecimal ZeroOf(int scale) => new(0, scale, scale, 0);

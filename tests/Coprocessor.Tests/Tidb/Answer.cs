@@ -30,11 +30,11 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
         }
         catch (MySqlException e)
         {
-            return new Answer(e.Number == 0 ? -1 : e.Number, [e.Message], []);
+            return new Answer(CodeOf(e), [e.Message], []);
         }
 
-        // These are about hints, and about functions that are not pushed down.
-        answer.Warnings.ExceptWith([1105, 1815]);
+        // TiDB passes only these codes on from a store.
+        answer.Warnings.IntersectWith([1292, 1365, 1690]);
         answer.Rows.Sort(StringComparer.Ordinal);
         return answer;
     }
@@ -45,8 +45,20 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
     public string Beside(Answer other) =>
         $"error {Error}, warnings [{string.Join(' ', Warnings)}], {Rows.Count} rows: {string.Join("; ", Rows.Except(other.Rows).Take(3))}";
 
+    /// <summary>TiDB passes on only some codes from a store, and reports the others as 1105. Those are recognized by their text.</summary>
+    private static int CodeOf(MySqlException e) => e.Number switch
+    {
+        0 => -1,
+        1105 when e.Message.StartsWith("Invalid JSON text") => 3140,
+        1105 when e.Message.StartsWith("Invalid JSON path") => 3143,
+        1105 when e.Message.StartsWith("In this situation") => 3149,
+        1105 when e.Message.StartsWith("Data Too Long") => 1406,
+        1105 when e.Message.StartsWith("Data truncated") => 1265,
+        1105 when e.Message.StartsWith("For float(M,D)") => 1427,
+        var code => code,
+    };
+
     private static string TextOf(MySqlDataReader reader, int column) => reader.IsDBNull(column) ? "NULL"
-        : reader.GetFieldType(column) == typeof(decimal) ? reader.GetMySqlDecimal(column).ToString()
         : reader.GetValue(column) switch
         {
             byte[] bytes => $"'{Encoding.Latin1.GetString(bytes)}'",

@@ -78,7 +78,9 @@ internal sealed partial class RandomSql
     {
         (_random, Table) = (new Random(seed), $"t{seed}");
         _columns = [.. (Kinds + "irstuj").Select((kind, i) => ($"{kind}{i}", kind, Pick(_types[kind])))];
-        Settings = $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, div_precision_increment = {Pick([4, 4, 0, 12])}";
+        // TiDB's parallel aggregation has no fixed order, and hides some errors.
+        Settings = $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, div_precision_increment = {Pick([4, 4, 0, 12])}, "
+            + "tidb_executor_concurrency = 1, tidb_distsql_scan_concurrency = 1, tidb_stats_load_sync_wait = 0";
     }
 
     public string Table { get; }
@@ -96,14 +98,15 @@ internal sealed partial class RandomSql
         yield return $"SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = 'UTC'; DROP TABLE IF EXISTS {Table}";
         yield return $"CREATE TABLE {Table} (id INT {Pick(["", "UNSIGNED"])}, n INT, k {Pick(_types['s'][..3])}, "
             + $"{string.Join(", ", _columns.Select(c => $"{c.Name} {c.Type}").Concat(indexes))}, {key})"
-            + Pick(["", "", "", " PARTITION BY HASH (id) PARTITIONS 2"]);
+            + (_random.Next(8) == 0 ? " PARTITION BY HASH (id) PARTITIONS 2" : "");
         for (var id = 0; id < Rows; id++)
         {
             yield return $"SET tidb_row_format_version = {Pick([1, 2, 2])}; INSERT IGNORE INTO {Table} VALUES "
                 + $"({id}, {id}, {Pick(["'a'", "'A  '", "'ß'"])}, {string.Join(", ", _columns.Select(column => Value(column.Kind)))})";
         }
 
-        yield return $"SPLIT TABLE {Table} BY ({(key.Contains("CLUSTERED") ? "'b', 0" : "20")})";
+        if (_random.Next(4) == 0)
+            yield return $"SPLIT TABLE {Table} BY ({(key.Contains("CLUSTERED") ? "'b', 0" : "20")})";
     }
 
     /// <summary>Returns a statement whose result doesn't depend on the order of the scan.</summary>
@@ -114,7 +117,7 @@ internal sealed partial class RandomSql
         var from = $"{Table} IGNORE INDEX (x0, x1, x2) WHERE {Pick(["TRUE", $"id BETWEEN {first} AND {first + 2}"])}";
         var (value, condition) = (WithColumn(Pick(['x', 'x', 'b'])), WithColumn(Pick(['b', 'b', 'x'])));
         var (select, column) = ($"SELECT /*+ AGG_TO_COP() LIMIT_TO_COP() {Pick(["HASH_AGG()", "STREAM_AGG()"])} */", Indexable());
-        return _random.Next(20) switch
+        var query = _random.Next(20) switch
         {
             < 9 => $"SELECT /*+ AGG_TO_COP() HASH_AGG() */ n, {Bytes($"MAX({value})")} FROM {from} GROUP BY n",
             < 13 => $"SELECT id FROM {from} AND {condition}",
@@ -122,11 +125,13 @@ internal sealed partial class RandomSql
             14 => $"{select} n FROM {from} ORDER BY {value} {Pick(["", "DESC"])}, n LIMIT {_random.Next(1, 6)}",
             15 => $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY {Pick([value, column])}",
             16 => $"{select} {Bytes($"{Pick(["COUNT", "BIT_AND", "BIT_OR", "BIT_XOR"])}({value})")} FROM {from}",
-            17 => $"{select} {Pick(["SUM", "AVG", "MIN", "MAX"])}({Expression('n', 1)}) + 0 FROM {from} GROUP BY n % 3",
+            17 => $"{select} {Sum(Pick(["SUM", "AVG", "MIN"]))} FROM {from} GROUP BY n % 3",
             18 => $"SELECT id, {Bytes(column)}, k FROM {Table} WHERE {Expand($"{column} {{o}}", 0, 'x')} {Value(column[0])} "
                 + $"ORDER BY id {Pick(["", "DESC"])} LIMIT {_random.Next(1, Rows)}",
             _ => $"SELECT id, JSON_EXTRACT({ColumnOf('j')}, {Pick(_values['p'])}) FROM {from}",
         };
+        // With this collation, TiDB's own _ matches a byte in some plans and a character in others.
+        return query.Contains("LIKE") && Describe(query).Contains("0900_bin") ? Query() : query;
     }
 
     /// <summary>Returns a query with the types of its columns.</summary>
@@ -143,6 +148,14 @@ internal sealed partial class RandomSql
     private string ColumnOf(char kind) => Pick(_columns.FindAll(column => column.Kind == kind)).Name;
 
     private string Indexable() => Pick(_columns.FindAll(column => column.Type is not ("JSON" or "TEXT"))).Name;
+
+    /// <summary>Sums of doubles have no negative terms, which could cancel out all digits that don't depend on the order.</summary>
+    private string Sum(string function) => _random.Next(3) switch
+    {
+        0 => $"{function}(ABS({Expression('x', 0)} + 0e0))",
+        1 => Bytes($"{function}({ColumnOf(Pick(['i', 'd']))})"),
+        _ => Bytes($"{function}({Expand("{d} {a} {i}", 0, 'd')})"),
+    };
 
     private string Value(char kind) => _random.Next(12) == 0 ? "NULL"
         : string.Concat(Pick(_values[kind]).Select(c => c == '#' ? $"{_random.NextInt64() >> _random.Next(63)}" : $"{c}"));

@@ -11,6 +11,9 @@ public sealed class TidbServer : IAsyncLifetime
 
     public static string? Program => Environment.GetEnvironmentVariable("TIDB_SERVER");
 
+    /// <summary>The port of a TiDB that is already running, and is used instead. Its requests can't be recorded.</summary>
+    private static int? RunningPort => int.TryParse(Environment.GetEnvironmentVariable("TIDB_PORT"), out var port) ? port : null;
+
     internal Wiretap Wiretap { get; private set; } = null!;
 
     public async Task InitializeAsync()
@@ -18,6 +21,8 @@ public sealed class TidbServer : IAsyncLifetime
         if (Program is null)
             return;
         Wiretap = new Wiretap(20161 + _offset, 20160 + _offset);
+        if (RunningPort is not null)
+            return;
         _playground = await PlaygroundProcess.StartAsync(
             $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port={20161 + _offset}", _offset);
     }
@@ -25,7 +30,8 @@ public sealed class TidbServer : IAsyncLifetime
     public async Task<MySqlConnection> ConnectAsync(string settings = "DO 0")
     {
         var connection = new MySqlConnection(
-            $"Server=127.0.0.1;Port={4000 + _offset};User=root;Database=test;Pooling=false;SslMode=None;TreatTinyAsBoolean=false");
+            $"Server=127.0.0.1;Port={RunningPort ?? 4000 + _offset};User=root;Database=test;"
+                + "Pooling=false;SslMode=None;TreatTinyAsBoolean=false");
         await connection.OpenAsync();
         await connection.ExecuteAsync(settings);
         return connection;

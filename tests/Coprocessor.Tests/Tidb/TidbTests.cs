@@ -13,12 +13,14 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
 {
     private const int QueriesPerTable = 500;
 
-    /// <summary>Makes TiDB decode datums, convert time zones and aggregate in the order of the scan, all by itself.</summary>
-    private const string OracleSettings = "SET tidb_enable_chunk_rpc = 0, tidb_executor_concurrency = 1, tidb_distsql_scan_concurrency = 1";
+    /// <summary>Makes TiDB decode datums, and so convert time zones by itself.</summary>
+    private const string OracleSettings = "SET tidb_enable_chunk_rpc = 0";
 
     private readonly Dictionary<string, int> _counts = [];
     private readonly List<RecordedRequest> _recorded = [];
     private readonly Dictionary<string, int> _recordedFeatures = [];
+
+    private static string Reset => $"{TidbSetup.Script()}DROP TABLE IF EXISTS letters, large, names";
 
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
@@ -38,7 +40,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     [TidbFact]
     public async Task All_characters_have_the_weights_and_cases_that_TiDB_gives_them()
     {
-        await using var sql = await tidb.ConnectAsync(TidbSetup.Script());
+        await using var sql = await tidb.ConnectAsync(Reset);
         await sql.ExecuteAsync("CREATE TABLE letters (s TEXT, u TEXT AS (UPPER(s)) STORED, l TEXT AS (LOWER(s)) STORED)");
         foreach (var runes in Enumerable.Range(0, 0x20000).Where(c => Rune.IsValid(c) && c != 0xFFFD).Select(c => new Rune(c)).Chunk(1000))
         {
@@ -55,7 +57,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     [TidbFact]
     public async Task Large_table_is_paged_indexed_analyzed_and_checked()
     {
-        await using var sql = await tidb.ConnectAsync(TidbSetup.Script());
+        await using var sql = await tidb.ConnectAsync(Reset);
         await sql.ExecuteAsync("""
             CREATE TABLE large (id INT PRIMARY KEY, k INT, s VARCHAR(400));
             SET cte_max_recursion_depth = 5000;
@@ -82,7 +84,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     public async Task Unsupported_collation_is_named_and_works_with_scans_only()
     {
         const string Query = "SELECT s FROM names WHERE s = 'SS' ORDER BY s LIMIT 1";
-        await using var sql = await tidb.ConnectAsync(TidbSetup.Script());
+        await using var sql = await tidb.ConnectAsync(Reset);
         await sql.ExecuteAsync("CREATE TABLE names (s CHAR(9) COLLATE utf8mb4_unicode_ci); INSERT INTO names VALUES ('ß'), ('s')");
         Assert.Contains("collation utf8mb4_unicode_ci", (await Assert.ThrowsAsync<MySqlException>(() => sql.ExecuteAsync(Query))).Message);
 

@@ -22,6 +22,13 @@ internal static class Verdict
         if (ours.HasResultOf(byRow) && ours.Warnings.SetEquals(byRow.Warnings))
             return ("same as TiDB's evaluation by row", null);
         var details = $"  ours:   {ours.Beside(byColumn)}\n  TiDB:   {byColumn.Beside(ours)}\n  by row: {byRow.Beside(ours)}";
-        return (ours.HasResultOf(byColumn) || ours.HasResultOf(byRow) ? "other warnings" : Differs, details);
+        var verdict = (ours.Error, byColumn.Error) switch
+        {
+            _ when ours.HasResultOf(byColumn) || ours.HasResultOf(byRow) => "other warnings",
+            (_, -1 or 1105) => "TiDB has an internal error",
+            (not (0 or -1 or 1105), not 0) => "another error comes first",
+            _ => Differs,
+        };
+        return (verdict, details);
     }
 }
