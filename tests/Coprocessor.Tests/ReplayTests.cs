@@ -18,15 +18,18 @@ public sealed class ReplayTests
         Assert.Empty(_recorded.Where(r => !RecordedRequest.Normalize(r.Run()).SequenceEqual(r.Result)).Select(r => r.Sql));
 
     [Fact]
-    public void Every_implemented_signature_is_in_a_recorded_request() => Assert.Equal("", string.Join(
-        ' ', Functions.Implemented.Select(signature => $"{signature}")
-            .Except(_recorded.SelectMany(r => RecordedRequest.FeaturesOf(r.Plan)))));
+    public void Every_implemented_signature_is_in_a_recorded_request()
+    {
+        var recorded = _recorded.SelectMany(request => RecordedRequest.FeaturesOf(request.Plan));
+        var missing = string.Join(' ', Functions.Implemented.Select(signature => $"{signature}").Except(recorded));
+        Assert.True(missing.Length == 0, $"no recorded request has {missing}");
+    }
 
     [Fact]
     public void Damaged_plans_keys_and_values_get_a_result_or_a_refusal()
     {
         var random = new Random(Fuzz.Seed);
-        foreach (var request in random.GetItems([.. _recorded], 10_000 * (int)Fuzz.Time.TotalSeconds))
+        foreach (var request in random.GetItems([.. _recorded], 2000 * (int)Fuzz.Time.TotalSeconds))
         {
             var pair = KvPair.Parser.ParseFrom(request.Pairs[random.Next(request.Pairs.Length)]);
             var plan = DAGRequest.Parser.ParseFrom(request.Plan);

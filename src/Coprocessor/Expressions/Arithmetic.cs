@@ -17,7 +17,6 @@ internal static class Arithmetic
         {
             table.Add($"{name}Real", Kind.Real, a => direction > 0 ? Math.Ceiling(a.Real) : Math.Floor(a.Real));
             table.Add($"{name}IntToInt", Kind.Int, a => a);
-            table.Add($"{name}IntToDec", Kind.Int, a => SqlDecimal.Of(a.Integer));
             table.Add($"{name}DecToDec", Kind.Decimal, a => SqlDecimal.Of(a.Decimal.RoundToward(direction)));
             table.Add($"{name}DecToInt", Kind.Decimal, a => Signed(Int128.CreateSaturating(a.Decimal.RoundToward(direction)), name, a));
         }

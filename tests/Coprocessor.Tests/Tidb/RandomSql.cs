@@ -63,7 +63,7 @@ internal sealed partial class RandomSql
             + "LOWER({s}); LTRIM({s}); RTRIM({s}); REVERSE({s}); REPLACE({s}, {s}, {s}); RIGHT({s}, {i}); SUBSTRING({s}, {i}); "
             + "MID({s}, {i}, {i}); HEX({x}); MD5({x}); SHA1({s}); ELT({i}, {s}, {s}); DATE_FORMAT({t}, {f}); JSON_TYPE({j}); "
             + "JSON_UNQUOTE({j}); JSON_UNQUOTE({s})",
-        "t DATE({t}); {t} + INTERVAL 1 DAY; IFNULL({t}, {t})",
+        "t DATE({t}); {t} + INTERVAL 1 DAY; IF({i}, {t}, NULL); CASE WHEN {i} THEN {t} END",
         "u CAST({t} AS TIME); CAST({u} AS TIME(1))",
         "j CAST({x} AS JSON); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}, {p})",
         "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END");
@@ -123,7 +123,8 @@ internal sealed partial class RandomSql
             < 13 => $"SELECT id FROM {from} AND {condition}",
             13 => $"UPDATE {from.Replace("WHERE", "SET n = n WHERE")} AND {condition}",
             14 => $"{select} n FROM {from} ORDER BY {value} {Pick(["", "DESC"])}, n LIMIT {_random.Next(1, 6)}",
-            15 => $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY {Pick([value, column])}",
+            // TiDB itself mixes up the groups of decimals with more than 30 fractional digits.
+            15 => $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY {Pick([value.ContainsAny('*', '/') ? column : value, column])}",
             16 => $"{select} {Bytes($"{Pick(["COUNT", "BIT_AND", "BIT_OR", "BIT_XOR"])}({value})")} FROM {from}",
             17 => $"{select} {Sum(Pick(["SUM", "AVG", "MIN"]))} FROM {from} GROUP BY n % 3",
             18 => $"SELECT id, {Bytes(column)}, k FROM {Table} WHERE {Expand($"{column} {{o}}", 0, 'x')} {Value(column[0])} "

@@ -24,7 +24,7 @@ public sealed class TidbServer : IAsyncLifetime
         if (RunningPort is not null)
             return;
         _playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port={20161 + _offset}", _offset);
+            $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port=20161", _offset);
     }
 
     public async Task<MySqlConnection> ConnectAsync(string settings = "DO 0")

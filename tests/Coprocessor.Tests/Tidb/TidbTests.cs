@@ -28,6 +28,8 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     public async Task Random_queries_have_the_same_answers_with_and_without_push_down()
     {
         var queries = int.Parse(Environment.GetEnvironmentVariable("TKV_QUERIES") ?? "5000");
+        if (IsRecording)
+            RecordedRequest.Load().ForEach(Keep);
         foreach (var seed in Enumerable.Range(Fuzz.Seed, queries / QueriesPerTable))
             await CompareTableAsync(new RandomSql(seed));
         if (IsRecording)
@@ -145,12 +147,16 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     {
         foreach (var request in requests.Where(request => request.Tp == Job.DagType))
         {
-            var features = RecordedRequest.FeaturesOf(request.Data.ToByteArray()).ToList();
-            if (features.All(feature => _recordedFeatures.GetValueOrDefault(feature) >= 20)
-                || await tidb.Wiretap.RecordAsync(query, request) is not { Pairs.Length: > 0 } recorded)
-                continue;
-            _recorded.Add(recorded);
-            features.ForEach(feature => _recordedFeatures[feature] = _recordedFeatures.GetValueOrDefault(feature) + 1);
+            if (RecordedRequest.FeaturesOf(request.Data.ToByteArray()).Any(feature => _recordedFeatures.GetValueOrDefault(feature) < 20)
+                && await tidb.Wiretap.RecordAsync(query, request) is { Pairs.Length: > 0 } recorded)
+                Keep(recorded);
         }
+    }
+
+    private void Keep(RecordedRequest request)
+    {
+        _recorded.Add(request);
+        foreach (var feature in RecordedRequest.FeaturesOf(request.Plan))
+            _recordedFeatures[feature] = _recordedFeatures.GetValueOrDefault(feature) + 1;
     }
 }
