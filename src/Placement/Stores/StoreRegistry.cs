@@ -28,13 +28,13 @@ internal sealed class StoreRegistry(
     public void Get(GetStoreRequest request, PdCall<GetStoreResponse> call)
     {
         if (stores.Find(request.StoreId) is { } store)
-            (call.Response.Store, call.Response.Stats) = (stores.WithLabels(store), stores.StatsOf(store.Id));
+            (call.Response.Store, call.Response.Stats) = (Describe(store), stores.StatsOf(store.Id));
         else
             FailUnknown(call, request.StoreId);
     }
 
     public void GetAll(GetAllStoresRequest request, PdCall<GetAllStoresResponse> call) => call.Response.Stores.AddRange(
-        stores.All.Where(s => !request.ExcludeTombstoneStores || s.State != StoreState.Tombstone).Select(stores.WithLabels));
+        stores.All.Where(s => !request.ExcludeTombstoneStores || s.State != StoreState.Tombstone).Select(Describe));
 
     public void Put(PutStoreRequest request, PdCall<PutStoreResponse> call)
     {
@@ -165,4 +165,6 @@ internal sealed class StoreRegistry(
 
     private void FailRemoved(PdCall call, Store store) => call.Fail(
         ErrorType.StoreTombstone, $"store {store.Id} at {store.Address} has been removed from cluster {cluster.Id} and cannot return");
+
+    private Store Describe(Store store) => new(stores.WithLabels(store)) { StartTimestamp = stores.StatsOf(store.Id)?.StartTime ?? 0 };
 }

@@ -315,6 +315,13 @@ public sealed class AdministrationTests
     }
 
     [Fact]
+    public void Clients_see_when_a_store_has_started()
+    {
+        Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Stats = new() { StoreId = 2, StartTime = 1234 } });
+        Assert.Equal(1234, Ask<GetAllStoresResponse>(new GetAllStoresRequest()).Stores.Single(s => s.Id == 2).StartTimestamp);
+    }
+
+    [Fact]
     public void Schedulers_are_added_paused_and_removed_for_good()
     {
         Add(new Scheduler { Name = "evict-leader", StoreId = 1 });
