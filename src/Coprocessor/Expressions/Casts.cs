@@ -117,7 +117,7 @@ internal sealed class Casts(Call call)
     {
         var clamped = Arithmetic.Clamp(value, isUnsigned);
         if (clamped != value)
-            _session.ReportOverflow(type, original.ToString());
+            _session.ReportOverflow(type, original.ToString(), target: "BIGINT");
         return (long)clamped;
     }
 
@@ -165,7 +165,7 @@ internal sealed class Casts(Call call)
         var text = value.ToString().Trim();
         var number = NumberText.ParseDecimal(text, out var problem);
         if (value.Kind == Kind.Real && problem == SqlError.OutOfRange)
-            _session.ReportOverflow("DECIMAL", text);
+            _session.ReportOverflow("DECIMAL", text, target: "DECIMAL");
         else if (value.Kind == Kind.String && problem is { } code)
             _session.ReportTruncation("DECIMAL", text, code);
         return number;

@@ -5,6 +5,7 @@ namespace TiKvActors.Coprocessor.Types;
 /// <summary>The settings of the SQL statement that a plan belongs to, and the warnings that the plan has raised.</summary>
 internal sealed class Session(DAGRequest request)
 {
+    private const int QuotedChars = 128;
     private const int MaxWarnings = 64;
     private const int MaxWorkPerRow = 64 << 20;
 
@@ -48,11 +49,16 @@ internal sealed class Session(DAGRequest request)
 
     /// <inheritdoc cref="ReportTruncation(SqlError, string)"/>
     public void ReportTruncation(string type, string value, SqlError code = SqlError.TruncatedWrongValue) =>
-        ReportTruncation(code, $"Truncated incorrect {type} value: '{value[..Math.Min(value.Length, 128)]}'");
+        ReportTruncation(code, $"Truncated incorrect {type} value: '{value[..Math.Min(value.Length, QuotedChars)]}'");
 
     /// <summary>Reports a number that a cast has clamped. As an error it has another code than as a warning.</summary>
-    public void ReportOverflow(string type, string value) =>
-        ReportTruncation(type, value, _flags.HasFlag(StatementFlags.WarnOfTruncation) ? SqlError.TruncatedWrongValue : SqlError.OutOfRange);
+    public void ReportOverflow(string type, string value, string target)
+    {
+        if (_flags.HasFlag(StatementFlags.WarnOfTruncation))
+            ReportTruncation(type, value);
+        else if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
+            throw SqlException.OutOfRange(target, value[..Math.Min(value.Length, QuotedChars)]);
+    }
 
     /// <summary>Returns NULL with a warning, or fails the statement.</summary>
     public Datum DivideByZero()
