@@ -18,6 +18,8 @@ internal static class DecimalCodec
 
     private static ReadOnlySpan<byte> BytesForDigits => [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 
+    private static ReadOnlySpan<int> PowersOfTen => [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, WordBase];
+
     public static SqlDecimal Read(ref ByteReader reader)
     {
         var (precision, scale) = (reader.ReadByte(), reader.ReadByte());
@@ -31,9 +33,11 @@ internal static class DecimalCodec
             var group = 0L;
             foreach (var part in reader.Read(BytesForDigits[digits]).Span)
                 (group, firstBit) = (group << 8 | (byte)((isNegative ? ~part : part) ^ firstBit), 0);
-            if (group >= (long)SqlDecimal.PowerOfTen(digits))
+            if (group >= PowersOfTen[digits])
                 throw RefusalException.Malformed("a decimal has too many digits");
-            coefficient = coefficient * WordBase + (position > 0 ? group : group * (long)SqlDecimal.PowerOfTen(Word - digits));
+            var word = position > 0 ? group : group * PowersOfTen[Word - digits];
+            // Most decimals have two words, which need no arithmetic on big integers.
+            coefficient = coefficient < WordBase ? (long)coefficient * WordBase + word : coefficient * WordBase + word;
             width = Math.Max(width, group == 0 ? 0 : position);
         }
 

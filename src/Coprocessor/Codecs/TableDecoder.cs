@@ -16,18 +16,39 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
     private const int PrefixBytes = 11;
 
     private readonly Dictionary<long, Datum> _formatOne = [];
+    private (ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> FormatTwo) _current;
+
+    /// <summary>The positions of the columns that are read for every row.</summary>
+    private int[] _eager = [.. Enumerable.Range(0, columns.Count)];
 
     public override bool NeedsValues { get; } = !columns.All(column => column.PkHandle);
+
+    /// <summary>Makes <see cref="Decode"/> read only these columns, so that a row that is filtered out costs less.</summary>
+    /// <returns>An action that reads the other columns of the current row; null if there are none.</returns>
+    public Action? DeferAllBut(IEnumerable<int> positions)
+    {
+        int[] deferred = [.. _eager.Except(positions)];
+        _eager = [.. _eager.Except(deferred)];
+        return deferred.Length == 0 ? null : () => Read(deferred);
+    }
 
     public override Datum[] Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
     {
         var isV2 = value.Span is [RowV2.Marker, ..];
-        var row = isV2 ? new RowV2(value) : default;
+        _current = (key, isV2 ? value : default);
         _formatOne.Clear();
         // A row without columns is one NULL.
         for (var reader = new ByteReader(value); !isV2 && reader.Rest.Length > 1;)
             _formatOne[DatumCodec.Read(ref reader).Bits] = DatumCodec.Read(ref reader);
-        for (var i = 0; i < Row.Length; i++)
+        Read(_eager);
+        return Row;
+    }
+
+    private void Read(int[] positions)
+    {
+        var key = _current.Key;
+        var row = _current.FormatTwo.IsEmpty ? default : new RowV2(_current.FormatTwo);
+        foreach (var i in positions)
         {
             var column = Columns[i];
             if (column.PkHandle)
@@ -35,8 +56,6 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
             else if (!row.TryRead(column.ColumnId, Types[i], out Row[i]))
                 Row[i] = DatumCodec.Interpret(_formatOne.TryGetValue(column.ColumnId, out var found) ? found : Supply(i, key), Types[i]);
         }
-
-        return Row;
     }
 
     /// <summary>Returns a column that the value lacks, because it is in the key, or was added after the row was written.</summary>

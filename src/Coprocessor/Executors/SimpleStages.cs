@@ -6,6 +6,9 @@ namespace TiKvActors.Coprocessor.Executors;
 /// <summary>Passes on the rows that meet all conditions.</summary>
 internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, Session session) : Stage(types, session)
 {
+    /// <summary>Reads the columns that the conditions don't need; null if rows arrive complete.</summary>
+    public Action? CompleteRow { get; set; }
+
     public override bool Add(Datum[] row)
     {
         foreach (var condition in conditions)
@@ -14,6 +17,7 @@ internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, S
                 return true;
         }
 
+        CompleteRow?.Invoke();
         return Produce(row);
     }
 }

@@ -35,6 +35,8 @@ internal sealed class DagJob : Job
         foreach (var executor in request.Executors.Skip(1))
             _stages.Add(_stages[^1].Next = Compile(executor, _stages[^1].Types));
         _stages[^1].Next = _output = new OutputStage(_stages[^1].Types, request.OutputOffsets, Encoding, _session);
+        if (_decoder is TableDecoder rows && _stages is [_, SelectionStage filter, ..])
+            filter.CompleteRow = rows.DeferAllBut(request.Executors[1].Selection.Conditions.SelectMany(ColumnsOf));
     }
 
     public override bool IsDescending { get; }
@@ -96,6 +98,13 @@ internal sealed class DagJob : Job
             ExecutionSummaries = { _request.CollectExecutionSummaries ? summaries : [] },
         }.ToByteString();
     }
+
+    private static int[] ColumnsOf(Expr expr) => expr.Tp switch
+    {
+        ExprType.ColumnRef => [(int)new ByteReader(expr.Val.Memory).ReadSortable()],
+        ExprType.ScalarFunc => [.. expr.Children.SelectMany(ColumnsOf).Distinct()],
+        _ => [],
+    };
 
     private Stage Compile(Executor executor, SqlType[] input)
     {

@@ -65,14 +65,17 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
     public ulong ReadVarint()
     {
         ulong value = 0;
-        for (var shift = 0; shift < 64; shift += 7)
+        var bytes = _rest;
+        for (var i = 0; i < bytes.Length && 7 * i < 64; i++)
         {
-            var next = ReadByte();
-            value |= (ulong)(next & 0x7F) << shift;
-            if (next < 0x80)
+            value |= (ulong)(bytes[i] & 0x7F) << 7 * i;
+            if (bytes[i] < 0x80)
+            {
+                _rest = bytes[(i + 1)..];
                 return value;
+            }
         }
-        throw Damaged("a number of more than 64 bits");
+        throw Damaged("a number is cut off, or has more than 64 bits");
     }
 
     public ulong ReadUInt64() => BinaryPrimitives.ReadUInt64BigEndian(Take(sizeof(ulong)));
@@ -98,9 +101,12 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
     private ReadOnlySpan<byte> Take(ulong count)
     {
         if (count > (ulong)_rest.Length)
-            throw Damaged($"{count} more bytes expected, {_rest.Length} left");
+            throw CutOff(count);
         var taken = _rest[..(int)count];
         _rest = _rest[(int)count..];
         return taken;
     }
+
+    // Formatting the message in Take would slow down every read.
+    private readonly CorruptionException CutOff(ulong count) => Damaged($"{count} more bytes expected, {_rest.Length} left");
 }
