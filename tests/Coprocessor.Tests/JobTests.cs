@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Coprocessor.Expressions;
 using TiKvActors.Coprocessor.Jobs;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
@@ -37,6 +38,19 @@ public sealed class JobTests
     [Fact]
     public void String_that_doubles_in_each_step_is_refused() =>
         Assert.Contains("too much memory", Assert.Throws<RefusalException>(() => Filter(ScalarFuncSig.HexStrArg, depth: 60)).Message);
+
+    [Fact]
+    public void Float_that_has_overflowed_is_printed_as_in_TiDB() =>
+        Assert.Equal(["+Inf", "-Inf"], new[] { 1e300, -1e300 }.Select(real => Casts.ToText(real, new(ColumnType.Float)).ToString()));
+
+    [Fact]
+    public void Decimal_constant_keeps_the_zero_before_its_point()
+    {
+        var type = new FieldType { Tp = (int)ColumnType.Decimal, Decimal = 1 };
+        var half = new Expr { Tp = ExprType.MysqlDecimal, Val = ByteString.CopyFrom(1, 1, 0x85), FieldType = type };
+        var number = Expression.Compile(half, columns: 0, new Session(new DAGRequest())).Evaluate([]).Decimal;
+        Assert.Equal(("0.5", 1), (number.ToString(), number.Width));
+    }
 
     [Fact]
     public void Index_statistics_have_even_buckets_and_the_most_frequent_value()

@@ -73,13 +73,19 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             ExprType.Uint64 or ExprType.MysqlEnum => reader.ReadBigEndian(),
             ExprType.Float32 or ExprType.Float64 => DatumCodec.ReadContent(ref reader, Kind.Real),
             ExprType.String or ExprType.Bytes or ExprType.MysqlBit => reader.Rest,
-            ExprType.MysqlDecimal when DecimalCodec.Read(ref reader) is var number =>
-                number.Scale < type.Scale ? number.Round(type.Scale) : type.Scale < 0 ? number : number with { DisplayScale = type.Scale },
+            ExprType.MysqlDecimal => AsWritten(DecimalCodec.Read(ref reader), type),
             ExprType.MysqlDuration => new SqlDuration(reader.ReadSortable()),
             ExprType.MysqlTime when SqlTime.Unpack(reader.ReadBigEndian(), type) is var time =>
                 type.Code == ColumnType.Timestamp ? Datum.OfUtcTime(time) : time,
             ExprType.TiDbvectorFloat32 => DatumCodec.ReadContent(ref reader, Kind.Vector),
             _ => throw RefusalException.Unsupported($"expressions of type {expr.Tp}"),
         };
+    }
+
+    /// <summary>Restores what the encoding of a decimal drops. The 0 of 0.5 counts as a digit when a product runs out of room.</summary>
+    private static SqlDecimal AsWritten(SqlDecimal number, SqlType type)
+    {
+        number = number with { Width = Math.Max(number.Width, number.FractionWords < SqlDecimal.MaxWords ? 1 : 0) };
+        return number.Scale < type.Scale ? number.Round(type.Scale) : type.Scale < 0 ? number : number with { DisplayScale = type.Scale };
     }
 }

@@ -65,6 +65,9 @@ internal static partial class NumberText
     public static string FormatPlain<T>(T value)
         where T : IFloatingPoint<T>
     {
+        // A double that is cast to FLOAT can overflow without an error.
+        if (T.IsInfinity(value))
+            return T.IsNegative(value) ? "-Inf" : "+Inf";
         var (sign, text) = (T.IsNegative(value) ? "-" : "", T.Abs(value).ToString("R", CultureInfo.InvariantCulture));
         if (text.Split('E') is not [var mantissa, var exponent])
             return sign + text;
