@@ -54,9 +54,10 @@ internal abstract class Job
                 _ => throw new RefusalException($"coprocessor requests of type {type} are not supported"),
             };
         }
-        catch (InvalidProtocolBufferException e)
+        catch (InvalidProtocolBufferException)
         {
-            throw RefusalException.Malformed($"the plan is damaged, or is nested more than {MaxDepth} levels deep ({e.Message})");
+            // The parser reports both causes by this exception, with advice that is meant for programmers.
+            throw new RefusalException($"an expression is nested more than {MaxDepth} levels deep, or the request is damaged");
         }
     }
 

@@ -69,7 +69,11 @@ internal static class PlaygroundCommand
             Description = "Also run this program, TiDB 8.5's tidb-server, which serves MySQL's protocol on port 4000",
             HelpName = "PATH",
         };
-        tidb.AcceptExistingOnly();
+        tidb.Validators.Add(result =>
+        {
+            if (result.Tokens is [{ Value: var path }] && !File.Exists(path))
+                result.AddError($"--tidb needs the path of the program tidb-server, and there is no file {path}");
+        });
         var noGrpc = NoGrpc();
         var config = ConfigFile();
         var set = ServerCommand.Setting();

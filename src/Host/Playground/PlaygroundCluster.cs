@@ -67,7 +67,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         try
         {
             if (_tidb is not null)
-                _output.Alert($"{await _tidb.EndedAsync(cancellation)}. The stores keep running; TiDB's log is {_tidb.LogFile}");
+                _output.Alert(
+                    $"{await _tidb.EndedAsync(cancellation)}. Its log is {_tidb.LogFile}. Restart the playground to get SQL back");
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
