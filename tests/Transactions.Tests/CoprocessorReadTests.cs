@@ -20,13 +20,15 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     private const string Table = "t........_r";
 
     private readonly MvccRows _rows = new();
-    private readonly MonotonicClock _clock = new(new RestlessTime());
+    private readonly RestlessTime _time = new();
+    private readonly MonotonicClock _clock;
     private readonly List<IMessage> _responses = [];
     private long _freeBytes = long.MaxValue;
     private int _slices;
 
     public CoprocessorReadTests()
     {
+        _clock = new MonotonicClock(_time);
         for (var id = 0; id < Rows; id++)
             _rows.Put(Key(id), 10, 11, "\0");
     }
@@ -78,6 +80,19 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         Assert.Equal(Key(2000), Answer(request).Range.End.ToStringUtf8());
         request.Context.ResolvedLocks.Add(15);
         Assert.Equal(Rows, IdsOf(Answer(request)).Count());
+    }
+
+    [Fact]
+    public void Slow_scan_returns_a_page_before_its_deadline()
+    {
+        _time.StepMillis = 100;
+        var request = Scan(false, (0, Rows));
+        Assert.NotNull(Answer(request, deadline: _clock.Now + TimeSpan.FromSeconds(50)).RegionError);
+
+        request.PagingSize = Rows;
+        var page = Answer(request, deadline: _clock.Now + TimeSpan.FromSeconds(50));
+        Assert.Equal(Enumerable.Range(0, 1024), IdsOf(page));
+        Assert.Equal(Key(1024), page.Range.End.ToStringUtf8());
     }
 
     [Fact]
@@ -137,13 +152,15 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         return Assert.IsType<Response>(Assert.Single(_responses));
     }
 
-    /// <summary>Advances by a millisecond whenever it is read.</summary>
+    /// <summary>Advances whenever it is read.</summary>
     private sealed class RestlessTime : TimeProvider
     {
         private long _now;
 
+        public int StepMillis { get; set; } = 1;
+
         public override long TimestampFrequency => 1000;
 
-        public override long GetTimestamp() => ++_now;
+        public override long GetTimestamp() => _now += StepMillis;
     }
 }

@@ -22,7 +22,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     /// <summary>A page ends when its job keeps this much.</summary>
     private const int PageBytes = 4 << 20;
 
-    /// <summary>A page with this many pairs ends before a lock, so that they need not be read again.</summary>
+    /// <summary>A page with this many pairs ends before a lock or when its time is up, so that they need not be read again.</summary>
     private const int PairsWorthKeeping = 1024;
 
     private const int KeysBetweenClockReadings = 16;
@@ -32,6 +32,9 @@ internal sealed class CoprocessorRead : SnapshotRead
     private const int PlanExpansion = 16;
 
     private static readonly TimeSpan _sliceTime = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>Scans share the readers evenly. Without this limit, many long scans would all miss their deadlines together.</summary>
+    private static readonly TimeSpan _pageTime = TimeSpan.FromSeconds(2);
 
     private readonly Request _request;
     private readonly int _keyspaceBytes;
@@ -48,6 +51,8 @@ internal sealed class CoprocessorRead : SnapshotRead
     private byte[] _keyBuffer = [];
     private long _reservedBytes;
     private TimeSpan _elapsed;
+    private TimeSpan? _firstSliceAt;
+    private bool _isPageTimeUp;
 
     public CoprocessorRead(Request request, TimeSpan deadline, RequestScope scope)
         : base(request, request.StartTs, deadline, scope)
@@ -88,6 +93,8 @@ internal sealed class CoprocessorRead : SnapshotRead
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var began = clock.Now;
+        _firstSliceAt ??= began;
+        _isPageTimeUp = began - _firstSliceAt >= _pageTime;
         try
         {
             var outcome = _job is null && !TryStart() ? Outcome.Failed : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
@@ -188,7 +195,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     {
         var key = Decode(regionKey);
         if (_request.PagingSize > 0 && ((ulong)_job!.ResultRows >= _request.PagingSize || _reservedBytes >= PageBytes
-            || (row.Error is not null && _scanned.ProcessedVersions >= PairsWorthKeeping)))
+            || ((row.Error is not null || _isPageTimeUp) && _scanned.ProcessedVersions >= PairsWorthKeeping)))
         {
             // This key begins the next page.
             _response.Range = _job.IsDescending
