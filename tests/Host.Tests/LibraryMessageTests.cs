@@ -12,9 +12,10 @@ public class LibraryMessageTests
         where path.Split(Path.DirectorySeparatorChar)[1] != "Host"
         select (path, File.ReadAllText(Path.Combine(Repository.Root, path)))];
 
+    /// <summary>The one exception is for the coprocessor's refusals, which go to the users of TiDB and not to an application.</summary>
     [Fact]
     public void Library_names_no_command_or_option_of_tkv() =>
-        Assert.Empty(Find(@"\./tkv|\btkv [a-z]|(?<![\w-])ctl [a-z]|--(force|seed|api|data|config|set|role|endpoint)\b"));
+        Assert.Empty(Find(@"\./tkv|\btkv (?!tidb init-sql)[a-z]|(?<![\w-])ctl [a-z]|--(force|seed|api|data|config|set|role|endpoint)\b"));
 
     [Fact]
     public void Library_names_only_calls_that_exist() => Assert.DoesNotContain(

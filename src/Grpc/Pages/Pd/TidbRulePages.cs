@@ -14,8 +14,7 @@ internal static class TidbRulePages
     /// <summary>The rank that TiDB wants this group to have.</summary>
     private const int TiFlashIndex = 120;
 
-    private const string NoLabels = "region labels are not supported, so TiDB cannot use table attributes or fast index creation "
-        + "(the statements of tkv tidb init-sql switch that off)";
+    private const string NoLabels = "region labels are not supported, so TiDB cannot use table attributes or fast index creation";
 
     private static readonly object[] _none = [];
 
