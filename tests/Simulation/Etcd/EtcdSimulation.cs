@@ -33,7 +33,7 @@ internal sealed class EtcdSimulation(World world)
     /// <summary>Until when the holder of each lease may rely on it.</summary>
     private readonly Dictionary<long, TimeSpan> _promises = [];
 
-    /// <summary>For each watcher, the index of the journal's write that it has to get next.</summary>
+    /// <summary>The position of each watcher in the journal: the index of the next write that it must receive.</summary>
     private readonly int[] _positions = new int[Watchers];
 
     /// <summary>The longest pause between two writes. Without writes, two incarnations can serve for a long time.</summary>
