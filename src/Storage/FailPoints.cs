@@ -1,4 +1,4 @@
-using System.Collections.Concurrent;
+using System.Collections.Immutable;
 
 namespace TiKvActors.Storage;
 
@@ -58,20 +58,22 @@ public sealed class FailPoints
     public const string SnapshotNormal = "snapshot-normal";
 
     private volatile Action<string>? _any;
-    private readonly ConcurrentDictionary<string, Action> _actions = new();
+
+    // Not a concurrent dictionary, which takes all its locks to find out that it is empty.
+    private ImmutableDictionary<string, Action> _actions = [];
 
     /// <param name="action">Runs at every <see cref="Hit"/> of the name; <see cref="Hit"/> lets its exceptions through.</param>
-    public void Set(string name, Action action) => _actions[name] = action;
+    public void Set(string name, Action action) => ImmutableInterlocked.AddOrUpdate(ref _actions, name, action, (_, _) => action);
 
     /// <param name="action">Runs at every <see cref="Hit"/> of any name, before the action that is set for that name.</param>
     public void SetAny(Action<string> action) => _any = action;
 
-    public void Clear(string name) => _actions.TryRemove(name, out _);
+    public void Clear(string name) => ImmutableInterlocked.TryRemove(ref _actions, name, out _);
 
     public void Hit(string name)
     {
         _any?.Invoke(name);
-        if (!_actions.IsEmpty && _actions.TryGetValue(name, out var action))
+        if (Volatile.Read(ref _actions) is { IsEmpty: false } actions && actions.TryGetValue(name, out var action))
             action();
     }
 }

@@ -42,7 +42,7 @@ public sealed partial class DataEngine : IDataEngine
         LogDamage = WriteAheadLog.CutAtDamage(path);
         WriteAheadLog.CreateIfMissing(path);
         var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
-        var familyOptions = EngineOptions.Family(settings, cache);
+        var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers();
         _damage = new DamageRecord(path);
         familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();

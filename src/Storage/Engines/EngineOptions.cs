@@ -95,10 +95,17 @@ internal static class EngineOptions
     /// <summary>
     /// Makes write buffers remember the last insertion for each prefix of this length, and search for the next one's place from there.
     /// </summary>
-    public static unsafe ColumnFamilyOptions SetInsertHintPrefix(this ColumnFamilyOptions options, int bytes)
+    public static ColumnFamilyOptions SetInsertHintPrefix(this ColumnFamilyOptions options, int bytes) =>
+        options.Set($"memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
+
+    /// <summary>Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in a table file.</summary>
+    public static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
+        options.Set("memtable_whole_key_filtering=true;memtable_prefix_bloom_size_ratio=0.01");
+
+    /// <summary>Sets options by name. RocksDB's C API doesn't have a function for each one.</summary>
+    private static unsafe ColumnFamilyOptions Set(this ColumnFamilyOptions options, string assignments)
     {
-        // RocksDB's C API has no function for this option.
-        fixed (byte* text = Encoding.UTF8.GetBytes($"memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}\0"))
+        fixed (byte* text = Encoding.UTF8.GetBytes(assignments + '\0'))
             Native.Instance.rocksdb_get_options_from_string(options.Handle, (nint)text, options.Handle);
         return options;
     }
