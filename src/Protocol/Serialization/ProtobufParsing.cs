@@ -73,15 +73,16 @@ internal static class ProtobufLengths
 
     /// <summary>
     /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is for the fourth byte
-    /// of its varint, which has the four high bits set. Text never contains such a varint, and random data seldom does.
+    /// of its varint, which is 0xFF or little below. Text never contains such a varint, and random data seldom does.
     /// </summary>
     public static bool MayOverflow(ReadOnlySpan<byte> bytes)
     {
         if (bytes.Length >= LargestForQuickLook)
             return true;
+        var leastFourthByte = (byte)(0x80 | ((int.MaxValue - bytes.Length) >> 21));
         for (var from = 3; from < bytes.Length - 1; from++)
         {
-            var next = bytes[from..^1].IndexOfAnyInRange((byte)0xF0, (byte)0xFF);
+            var next = bytes[from..^1].IndexOfAnyInRange(leastFourthByte, (byte)0xFF);
             if (next < 0)
                 return false;
             from += next;
