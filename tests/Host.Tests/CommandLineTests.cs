@@ -613,6 +613,27 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal(exitCode, result.ExitCode);
     }
 
+    [Theory]
+    [InlineData("a", "read", "update")]
+    [InlineData("D", "read", "insert")]
+    [InlineData("e", "scan", "insert")]
+    [InlineData("f", "read", "modify")]
+    public async Task Ycsb_reports_each_kind_of_operation_and_writes_a_histogram(string workload, params string[] kinds)
+    {
+        var file = Path.GetTempFileName();
+        var (exitCode, output, _) = await RunAsync(
+            "bench", "ycsb", workload, "--rate", "200", "--seconds", "1", "--warmup", "0", "--keys", "200", "--histogram", file, "--json");
+        var histogram = await File.ReadAllTextAsync(file);
+        File.Delete(file);
+
+        Assert.Equal(0, exitCode);
+        var report = JsonDocument.Parse(output).RootElement;
+        var counts = report.GetProperty("kinds").EnumerateObject().ToList();
+        Assert.Equal(kinds, counts.Select(k => k.Name));
+        Assert.Equal(200 - report.GetProperty("unsent").GetInt64(), counts.Sum(k => k.Value.GetProperty("operations").GetInt64()));
+        Assert.Contains("Percentile", histogram, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_short_benchmark_reports_throughput_syncs_and_acknowledged_writes()
     {
@@ -827,6 +848,7 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("--timeout 1,5: not a number", "raw", "get", "k", "--timeout", "1,5")]
     [InlineData("TIMESTAMP now: not a whole number", "ctl", "tso", "now")]
     [InlineData("year 3084", "ctl", "tso", "9223372036854775808")]
+    [InlineData("not a workload of YCSB", "bench", "ycsb", "g")]
     [InlineData("--clients 0", "bench", "put", "--clients", "0")]
     [InlineData("cannot be used together", "playground", "--ephemeral", "--data", "x")]
     [InlineData("--stores must be", "playground", "--stores", "0")]

@@ -21,10 +21,8 @@ public class LatencyHistogramTests
         foreach (var share in new[] { 0.01, 0.5, 0.9, 0.99, 0.999, 1 })
         {
             var expected = exact[(int)Math.Ceiling(share * exact.Count) - 1];
-            Assert.InRange(histogram.Percentile(share).Ticks, expected, expected * 1.04 + 1);
+            Assert.InRange(histogram.Percentile(share).Ticks, expected, expected * 1.002 + 1);
         }
-
-        Assert.Equal(exact[^1], histogram.Max.Ticks);
     }
 
     [Fact]
@@ -38,7 +36,6 @@ public class LatencyHistogramTests
                 histogram.Record(TimeSpan.FromMilliseconds(thread < 2 ? 1 : i % 100 + 2));
         });
         Assert.Equal(4 * Each, histogram.Count);
-        Assert.Equal(TimeSpan.FromMilliseconds(101), histogram.Max);
         Assert.InRange(histogram.Percentile(0.5), TimeSpan.FromMilliseconds(1), TimeSpan.FromMilliseconds(1.04));
         Assert.InRange(histogram.Percentile(0.505), TimeSpan.FromMilliseconds(2), TimeSpan.FromMilliseconds(2.08));
     }
@@ -47,10 +44,10 @@ public class LatencyHistogramTests
     public void An_empty_histogram_has_no_latency() => Assert.Equal(TimeSpan.Zero, new LatencyHistogram().Percentile(0.99));
 
     [Fact]
-    public void The_longest_latency_that_fits_is_recorded()
+    public void A_latency_beyond_a_day_counts_as_a_day()
     {
         var histogram = new LatencyHistogram();
         histogram.Record(TimeSpan.MaxValue);
-        Assert.Equal(TimeSpan.MaxValue, histogram.Percentile(0.5));
+        Assert.Equal(1, histogram.Percentile(0.5).TotalDays, 0.001);
     }
 }

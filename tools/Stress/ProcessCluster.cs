@@ -58,6 +58,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
         }
         catch
         {
+            // Nodes that are still starting would take long to stop in order.
+            await cluster.KillAsync();
             await cluster.DisposeAsync();
             throw;
         }
@@ -66,7 +68,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <returns>Completes when the cluster serves.</returns>
     public async Task StartAsync(CancellationToken cancellation)
     {
-        await Task.WhenAll(_nodes.Select(n => n.StartAsync()));
+        await Task.WhenAll(_nodes.Select(n => n.StartAsync())).WaitAsync(cancellation);
         await Task.WhenAll(_nodes.Select(n => n.ClientsServedAsync())).WaitAsync(_patience, cancellation);
         await ServesAsync(cancellation);
     }
@@ -78,6 +80,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
             new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
         await client.Raw.ChecksumAsync(default, default, cancellation);
     }
+
+    public Task KillAsync() => Task.WhenAll(_nodes.Select(n => n.KillAsync()));
 
     /// <summary>Resumes all paused nodes and starts those that are not running.</summary>
     public Task HealAsync() => Task.WhenAll(_nodes.Select(n => n.IsPaused ? n.ResumeAsync() : n.StartAsync()));

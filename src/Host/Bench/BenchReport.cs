@@ -6,7 +6,8 @@ namespace TiKvActors.Host.Bench;
 /// <summary>Prints the results of a load.</summary>
 internal static class BenchReport
 {
-    private static readonly (string Name, double Share)[] _percentiles = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999)];
+    private static readonly (string Name, double Share)[] _percentiles =
+        [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1)];
 
     public static void Print(Output output, LoadResult result, ServerCost? cost)
     {
@@ -22,14 +23,18 @@ internal static class BenchReport
         var (measured, before) = (options.Duration.TotalSeconds, options.Warmup.TotalSeconds);
         output.Line(
             Text($"{options.Workload}: {options.Clients} clients, ")
+            + (options.Rate is { } rate ? Text($"{rate:N0} operations due a second, ") : "")
             + (options.Keys == 0
                 ? ""
                 : Text($"{options.Keys} keys{(options.IsZipfian ? " (Zipfian)" : "")}, values of {options.ValueBytes} bytes, "))
             + (options.Batch == 1 ? "" : Text($"{options.Batch} items per operation, "))
             + Text($"{measured:0} s after {before:0} s of warm-up"));
         output.Line(Text($"throughput   {result.PerSecond:N0} /s ({result.Latencies.Count:N0} operations)"));
-        output.Line("latency      " + string.Join("  ", _percentiles.Select(p => Text($"{p.Name} {Milliseconds(result, p.Share):0.00} ms")))
-            + Text($"  max {result.Latencies.Max.TotalMilliseconds:0.00} ms"));
+        if (result.Unsent > 0)
+            output.Line(Text($"behind       {result.Unsent:N0} operations were due but not sent: lower --rate, or raise --clients"));
+        output.Line("latency      " + Describe(result.Latencies));
+        foreach (var (kind, latencies) in result.LatenciesByKind.Where(k => k.Value.Count > 0))
+            output.Line(Text($"  {kind,-11}{Describe(latencies)}  ({latencies.Count:N0} operations)"));
         var errors = string.Join("  ", result.Errors.Select(e => Text($"{e.Key} {e.Value}")));
         output.Line("errors       " + (errors.Length == 0 ? "none" : errors));
         if (result.Increments is { } increments)
@@ -73,10 +78,22 @@ internal static class BenchReport
         json.WriteNumber("seconds", options.Duration.TotalSeconds);
         json.WriteNumber("operations", result.Latencies.Count);
         json.WriteNumber("perSecond", Math.Round(result.PerSecond, 1));
-        json.WriteStartObject("latencyMs");
-        foreach (var (name, share) in _percentiles)
-            json.WriteNumber(name, Math.Round(Milliseconds(result, share), 3));
-        json.WriteNumber("max", Math.Round(result.Latencies.Max.TotalMilliseconds, 3));
+        if (options.Rate is { } rate)
+        {
+            json.WriteNumber("rate", rate);
+            json.WriteNumber("unsent", result.Unsent);
+        }
+
+        WriteLatencies(json, result.Latencies);
+        json.WriteStartObject("kinds");
+        foreach (var (kind, latencies) in result.LatenciesByKind)
+        {
+            json.WriteStartObject(kind);
+            json.WriteNumber("operations", latencies.Count);
+            WriteLatencies(json, latencies);
+            json.WriteEndObject();
+        }
+
         json.WriteEndObject();
         json.WriteStartObject("errors");
         foreach (var (kind, count) in result.Errors)
@@ -113,7 +130,16 @@ internal static class BenchReport
         json.WriteEndObject();
     }
 
-    private static double Milliseconds(LoadResult result, double share) => result.Latencies.Percentile(share).TotalMilliseconds;
+    private static void WriteLatencies(System.Text.Json.Utf8JsonWriter json, LatencyHistogram latencies)
+    {
+        json.WriteStartObject("latencyMs");
+        foreach (var (name, share) in _percentiles)
+            json.WriteNumber(name, Math.Round(latencies.Percentile(share).TotalMilliseconds, 3));
+        json.WriteEndObject();
+    }
+
+    private static string Describe(LatencyHistogram latencies) =>
+        string.Join("  ", _percentiles.Select(p => Text($"{p.Name} {latencies.Percentile(p.Share).TotalMilliseconds:0.00} ms")));
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

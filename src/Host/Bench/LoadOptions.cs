@@ -15,6 +15,9 @@ public sealed record LoadOptions
 
     public required int ValueBytes { get; init; }
 
+    /// <summary>The operations that are due in a second, in an open loop; null for a closed loop.</summary>
+    public int? Rate { get; init; }
+
     /// <summary>How many items one operation reads or writes; the throughput counts items.</summary>
     public int Batch { get; init; } = 1;
 

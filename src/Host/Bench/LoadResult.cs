@@ -5,7 +5,8 @@ namespace TiKvActors.Host.Bench;
 /// <summary>
 /// Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up included). Thread-safe.
 /// </summary>
-public sealed class LoadResult(LoadOptions options)
+/// <param name="kinds">The kinds of operations in a mixed load; empty for other loads.</param>
+public sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 {
     private readonly ConcurrentDictionary<string, long> _errors = new(StringComparer.Ordinal);
     private long _done;
@@ -13,6 +14,11 @@ public sealed class LoadResult(LoadOptions options)
     public LoadOptions Options { get; } = options;
 
     public LatencyHistogram Latencies { get; } = new();
+
+    public IReadOnlyDictionary<string, LatencyHistogram> LatenciesByKind { get; } = kinds.ToDictionary(k => k, _ => new LatencyHistogram());
+
+    /// <summary>The operations of an open loop that were due, and still waited for a free client at the end.</summary>
+    public long Unsent { get; internal set; }
 
     public IEnumerable<KeyValuePair<string, long>> Errors => _errors.OrderBy(e => e.Key, StringComparer.Ordinal);
 
@@ -36,6 +42,12 @@ public sealed class LoadResult(LoadOptions options)
 
     /// <summary>The time from the end of the warm-up to the answer of the last operation.</summary>
     public TimeSpan Measured { get; internal set; } = options.Duration;
+
+    internal void Record(string kind, TimeSpan latency)
+    {
+        Latencies.Record(latency);
+        LatenciesByKind.GetValueOrDefault(kind)?.Record(latency);
+    }
 
     internal void AddDone() => Interlocked.Increment(ref _done);
 

@@ -50,7 +50,7 @@ internal static partial class BenchCommand
             var load = new TxnLoad(client, writes, pessimistic, increment, parsed.GetValue(_apart));
             var before = increment ? await load.SumAsync(cancellation) : 0;
             var name = $"{(pessimistic ? "pessimistic " : "")}txn ({writes} keys{(increment ? ", incremented" : "")})";
-            return await Run(parsed, cancellation, name, prefill: null, (_, _, _) => load.RunAsync, after: async result =>
+            return await Run(parsed, cancellation, name, null, (_, _, _) => LoadGenerator.Only(load.RunAsync), after: async result =>
             {
                 if (increment)
                     result.Increments = new Increments(
@@ -69,7 +69,7 @@ internal static partial class BenchCommand
         var snapshot = new Lazy<Task<ISnapshot>>(() => client.SnapshotAsync(cancellation));
         return await Run(
             parsed, cancellation, "get from a snapshot", (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
-            (_, _, _) => async (key, _, c) => await (await snapshot.Value).GetAsync(key, c));
+            (_, _, _) => LoadGenerator.Only(async (key, _, c) => await (await snapshot.Value).GetAsync(key, c)));
     }
 
     private static Command Scan()
@@ -85,7 +85,7 @@ internal static partial class BenchCommand
             var load = new ScanLoad(client, parsed.GetValue(_keyCount));
             return await Run(
                 parsed, cancellation, Scans, (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
-                (_, _, _) => load.RunAsync);
+                (_, _, _) => LoadGenerator.Only(load.RunAsync));
         });
         return command;
     }

@@ -7,12 +7,14 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv bench put|get|txn|scan|tso</c>, which run many clients in a closed loop and measure what that costs the servers.
+/// The commands <c>tkv bench put|get|txn|scan|tso|ycsb</c>, which run many clients and measure what that costs the servers.
 /// </summary>
 internal static partial class BenchCommand
 {
     private const string Timestamps = "tso";
     private const string Scans = "scan";
+    private const string YcsbName = "ycsb";
+    private const int MaxValueBytes = (8 << 20) - 64;
 
     private static readonly CommonOptions _common = new();
 
@@ -25,31 +27,45 @@ internal static partial class BenchCommand
     private static readonly Option<int> _batch =
         Numbers.Option("--batch", "Number of timestamps that a client requests in one call", 1, 1, (int)TimestampLayout.LogicalCount);
     private static readonly Option<int> _valueBytes =
-        Numbers.Option("--value-size", "Size of each value in bytes", 100, 0, 8 * 1024 * 1024 - 64);
+        Numbers.Option("--value-size", "Size of each value in bytes", 100, 0, MaxValueBytes);
     private static readonly Option<bool> _zipf =
         new("--zipf") { Description = "Make the first keys a hot spot: choose keys by Zipf's law instead of uniformly" };
+
+    private static readonly Option<int> _recordBytes =
+        Numbers.Option("--value-size", "Size of each record in bytes", YcsbLoad.RecordBytes, 0, MaxValueBytes);
+
+    private static readonly Option<int> _rate = Numbers.Option(
+        "--rate", "Operations a second, in an open loop: latencies include the wait for a free client (0: as fast as possible)",
+        0, 0, 100_000_000);
+
+    private static readonly Option<string> _histogram = new("--histogram")
+    {
+        Description = "Write all percentiles of the latency to this file, in milliseconds (HdrHistogram's .hgrm format)",
+        HelpName = "FILE",
+    };
 
     public static Command Create()
     {
         var put = new Command(
             "put", "Store random values under random keys\n\nExample: ./tkv bench put --clients 256 --seconds 30");
         put.SetAction((parsed, cancellation) => Run(parsed, cancellation, "put", prefill: null,
-            (client, _, _) => (key, value, c) => client.PutAsync(key, value, null, c)));
+            (client, _, _) => LoadGenerator.Only((key, value, c) => client.PutAsync(key, value, null, c))));
         var get = new Command(
             "get", "Read random keys, after storing all of them\n\nExample: ./tkv bench get --clients 64 --seconds 30");
         get.SetAction((parsed, cancellation) => parsed.GetValue(_snapshot)
             ? GetFromSnapshot(parsed, cancellation)
-            : Run(parsed, cancellation, "get", PrefillAsync,
-                (client, _, _) => (key, _, c) => client.GetAsync(key, c)));
+            : Run(parsed, cancellation, "get",
+                (client, options, progress, c) => RawPrefill.RunAsync(client, options, LoadGenerator.Key, progress, c),
+                (client, _, _) => LoadGenerator.Only((key, _, c) => client.GetAsync(key, c))));
         get.Add(_snapshot);
         var tso = new Command(Timestamps, "Request timestamps from PD\n\nExample: ./tkv bench tso --clients 64 --seconds 30");
         tso.SetAction((parsed, cancellation) => Run(parsed, cancellation, Timestamps, prefill: null,
-            (_, admin, batch) => (_, _, c) => admin.GetTimestampsAsync(batch, c)));
+            (_, admin, options) => LoadGenerator.Only((_, _, c) => admin.GetTimestampsAsync(options.Batch, c))));
         tso.Add(_batch);
-        var (txn, scan) = (Txn(), Scan());
-        foreach (var load in new[] { put, get, tso, txn, scan })
+        var (txn, scan, ycsb) = (Txn(), Scan(), Ycsb());
+        foreach (var load in new[] { put, get, tso, txn, scan, ycsb })
         {
-            foreach (var option in new Option[] { _clients, _seconds, _warmup })
+            foreach (var option in new Option[] { _clients, _rate, _seconds, _warmup, _histogram })
                 load.Add(option);
             _common.AddTo(load);
         }
@@ -66,10 +82,43 @@ internal static partial class BenchCommand
             tso,
             txn,
             scan,
+            ycsb,
             ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
             ScriptCommand.Create("bench stops", "Measure how long clients wait when a node stops, or when a region changes"),
             ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
+            ScriptCommand.Create("bench etcd", "Compare the speed with that of etcd"),
         };
+    }
+
+    private static Command Ycsb()
+    {
+        var workload = new Argument<string>("WORKLOAD") { Description = "A letter from a to f" };
+        workload.Validators.Add(result =>
+        {
+            if (result.Tokens[0].Value is not [(>= 'a' and <= 'f') or (>= 'A' and <= 'F')])
+                result.AddError($"'{result.Tokens[0].Value}' is not a workload of YCSB: give a letter from a to f");
+        });
+        var command = new Command(YcsbName, """
+            Run a core workload of YCSB on raw keys, after storing all records
+
+            a: 50% reads, 50% updates
+            b: 95% reads, 5% updates
+            c: only reads
+            d: 95% reads of the latest records, 5% inserts
+            e: 95% scans of up to 100 records, 5% inserts
+            f: 50% reads, 50% read-modify-writes
+
+            Example: ./tkv bench ycsb a --clients 64 --rate 2000
+            """) { workload, _keyCount, _recordBytes };
+        command.SetAction((parsed, cancellation) =>
+        {
+            var letter = char.ToUpperInvariant(parsed.GetRequiredValue(workload)[0]);
+            return Run(
+                parsed, cancellation, $"YCSB {letter}",
+                (client, options, progress, c) => RawPrefill.RunAsync(client, options, YcsbLoad.Key, progress, c),
+                (client, _, options) => new YcsbLoad(client, options).MixOf(letter));
+        });
+        return command;
     }
 
     /// <param name="prefill">Stores the keys that the load reads, and reports how many it has stored so far.</param>
@@ -77,10 +126,12 @@ internal static partial class BenchCommand
     private static Task<int> Run(
         ParseResult parsed, CancellationToken cancellation, string workload,
         Func<IRawClient, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
-        Func<IRawClient, AdminApi, int, LoadGenerator.Operation> operation, Func<LoadResult, Task>? after = null) =>
+        Func<IRawClient, AdminApi, LoadOptions, LoadGenerator.Kind[]> mix, Func<LoadResult, Task>? after = null) =>
         _common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {
             var (client, admin) = (tikv.Raw, tikv.Admin);
+            var isYcsb = parsed.CommandResult.Command.Name == YcsbName;
+            var histogram = ResultFile.Of(parsed, _histogram);
             var options = new LoadOptions
             {
                 Workload = workload,
@@ -89,8 +140,9 @@ internal static partial class BenchCommand
                 Warmup = TimeSpan.FromSeconds(parsed.GetValue(_warmup)),
                 // A load that takes timestamps has no keys and no values.
                 Keys = workload == Timestamps ? 0 : parsed.GetValue(_keyCount),
-                ValueBytes = workload == Timestamps ? 0 : parsed.GetValue(_valueBytes),
-                IsZipfian = parsed.GetValue(_zipf),
+                ValueBytes = workload == Timestamps ? 0 : parsed.GetValue(isYcsb ? _recordBytes : _valueBytes),
+                Rate = parsed.GetValue(_rate) is > 0 and var rate ? rate : null,
+                IsZipfian = isYcsb || parsed.GetValue(_zipf),
                 Batch = workload switch
                 {
                     Timestamps => parsed.GetValue(_batch),
@@ -108,30 +160,15 @@ internal static partial class BenchCommand
             var before = await ServerCost.ReadAsync(admin, cancellation);
             var progress = new ProgressLine(parsed.InvocationConfiguration.Error, workload, null, !Console.IsErrorRedirected);
             var result = await LoadGenerator.RunAsync(
-                options, operation(client, admin, options.Batch),
-                (_, finished) => progress.Report(finished * options.Batch, finished * options.Batch * options.ValueBytes), cancellation);
+                options, mix(client, admin, options),
+                finished => progress.Report(finished * options.Batch, finished * options.Batch * options.ValueBytes), cancellation);
             progress.Done();
             var cost = (await ServerCost.ReadAsync(admin, cancellation)).Since(before);
             if (after is not null)
                 await after(result);
             BenchReport.Print(output, result, cost);
+            if (result.Latencies.Count > 0)
+                histogram?.Write(result.Latencies.WritePercentiles);
             return result is { Latencies.Count: > 0, Increments: null or { IsRight: true } } ? ExitCode.Done : ExitCode.Failed;
         });
-
-    private static async Task PrefillAsync(IRawClient client, LoadOptions options, Action<int> progress, CancellationToken cancellation)
-    {
-        const int Batch = 512;
-        var random = new Random(0);
-        for (var first = 0; first < options.Keys; first += Batch)
-        {
-            var pairs = Enumerable.Range(first, Math.Min(Batch, options.Keys - first)).Select(i =>
-            {
-                var value = new byte[options.ValueBytes];
-                random.NextBytes(value);
-                return new RawKeyValue(LoadGenerator.Key(i), value);
-            });
-            await client.BatchPutAsync([.. pairs], null, cancellation);
-            progress(first + Batch);
-        }
-    }
 }
