@@ -299,6 +299,7 @@ public sealed partial record TikvSettings
                 MaxMessageBytes = Bytes(raft, "max-message-size"),
                 MaxInflightMessages = Count(raft, "max-inflight-messages"),
                 MaxInflightBytes = Bytes(raft, "max-inflight-size"),
+                MaxDeferredBytes = NotNegativeBytes(raft, "max-deferred-size"),
                 MaxCachedLogBytes = Bytes(raft, "cached-log-size"),
                 // The configured limit applies to keys and values. Leave room for their encoding and for the command around them.
                 MaxEntryBytes = maxEntry + (maxEntry / 8) + Protocol.RequestLimits.MaxEntryOverheadBytes,

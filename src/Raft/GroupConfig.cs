@@ -10,8 +10,8 @@ namespace TiKvActors.Raft;
 internal sealed class GroupConfig
 {
     // The voters of each half that are not ignored.
-    private readonly IReadOnlyList<ulong> _counted;
-    private readonly IReadOnlyList<ulong> _countedOutgoing;
+    private readonly ulong[] _counted;
+    private readonly ulong[] _countedOutgoing;
 
     private GroupConfig(
         IEnumerable<ulong> voters, IEnumerable<ulong> outgoing, IEnumerable<ulong> learners, IEnumerable<ulong> learnersNext,
@@ -24,27 +24,27 @@ internal sealed class GroupConfig
         AutoLeave = autoLeave;
         Members = Sorted(Voters.Concat(Outgoing).Concat(Learners).Concat(LearnersNext));
         Ignored = ignored.Count == 0 ? [] : Sorted(ignored.Intersect(Members));
-        _counted = Ignored.Count == 0 ? Voters : Sorted(Voters.Except(Ignored));
-        _countedOutgoing = Ignored.Count == 0 ? Outgoing : Sorted(Outgoing.Except(Ignored));
+        _counted = Ignored.Length == 0 ? Voters : Sorted(Voters.Except(Ignored));
+        _countedOutgoing = Ignored.Length == 0 ? Outgoing : Sorted(Outgoing.Except(Ignored));
     }
 
-    public IReadOnlyList<ulong> Voters { get; }
-    public IReadOnlyList<ulong> Outgoing { get; }
-    public IReadOnlyList<ulong> Learners { get; }
+    public ulong[] Voters { get; }
+    public ulong[] Outgoing { get; }
+    public ulong[] Learners { get; }
 
     /// <summary>Outgoing voters that become learners when the joint configuration is left.</summary>
-    public IReadOnlyList<ulong> LearnersNext { get; }
+    public ulong[] LearnersNext { get; }
 
     public bool AutoLeave { get; }
 
-    public IReadOnlyList<ulong> Members { get; }
+    public ulong[] Members { get; }
 
     /// <summary>The members that don't count for a majority, because they were lost for good.</summary>
-    public IReadOnlyList<ulong> Ignored { get; }
+    public ulong[] Ignored { get; }
 
-    public bool IsJoint => Outgoing.Count > 0;
+    public bool IsJoint => Outgoing.Length > 0;
 
-    public bool IsEmpty => Members.Count == 0;
+    public bool IsEmpty => Members.Length == 0;
 
     public static GroupConfig From(ConfState state) =>
         new(state.Voters, state.VotersOutgoing, state.Learners, state.LearnersNext, state.AutoLeave, []);
@@ -67,7 +67,8 @@ internal sealed class GroupConfig
     public bool IsVoter(ulong id) => Voters.Contains(id) || Outgoing.Contains(id);
 
     /// <summary>Returns the largest value that a quorum of the group has reached.</summary>
-    public ulong Reached(Func<ulong, ulong> value) => Math.Min(Quorum.Reached(_counted, value), Quorum.Reached(_countedOutgoing, value));
+    public ulong Reached<TState>(TState state, Func<TState, ulong, ulong> value) =>
+        Math.Min(Quorum.Reached(_counted, state, value), Quorum.Reached(_countedOutgoing, state, value));
 
     public VoteOutcome Count(Func<ulong, bool?> vote)
     {
@@ -93,7 +94,7 @@ internal sealed class GroupConfig
         var next = joint
             ? EnterJoint(change.Changes, change.Transition != ConfChangeTransition.Explicit, out problem)
             : Changed(change.Changes, [], false, out problem);
-        if (next is not null && next.Voters.Count == 0)
+        if (next is not null && next.Voters.Length == 0)
         {
             problem = "the group would have no voter left";
             return null;
@@ -104,7 +105,7 @@ internal sealed class GroupConfig
     private GroupConfig? EnterJoint(IEnumerable<ConfChangeSingle> changes, bool autoLeave, out string problem)
     {
         problem = "the group has no voters";
-        return Voters.Count == 0 ? null : Changed(changes, Voters, autoLeave, out problem);
+        return Voters.Length == 0 ? null : Changed(changes, Voters, autoLeave, out problem);
     }
 
     /// <param name="keepsOutgoing">

@@ -29,6 +29,9 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary>The highest commit index that the peer was told.</summary>
     public ulong SentCommit { get; set; }
 
+    /// <summary>True if the peer's last acknowledgement came when enough other followers had those entries already.</summary>
+    public bool IsSpare { get; set; }
+
     /// <summary>The journal read under way for this peer.</summary>
     public LogRead? PendingRead { get; set; }
 

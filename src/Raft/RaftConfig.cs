@@ -41,6 +41,12 @@ public sealed record RaftConfig
     /// <summary>Entry bytes on their way to one follower before the leader waits for an acknowledgement.</summary>
     public long MaxInflightBytes { get; init; } = 16L << 20;
 
+    /// <summary>
+    /// Bytes of entries that a leader may hold back from the followers that a commit doesn't wait for, to send them together. They wait at
+    /// most until the next heartbeat, and at most one tick if they are not committed. 0: all followers get each entry at once.
+    /// </summary>
+    public long MaxDeferredBytes { get; init; }
+
     /// <summary>Bytes of one entry's data and context; a larger proposal is refused.</summary>
     public int MaxEntryBytes { get; init; } = 8 << 20;
 
@@ -94,6 +100,7 @@ public sealed record RaftConfig
         Require(MaxMessageBytes > 0, nameof(MaxMessageBytes), MaxMessageBytes);
         Require(MaxInflightMessages > 0, nameof(MaxInflightMessages), MaxInflightMessages);
         Require(MaxInflightBytes > 0, nameof(MaxInflightBytes), MaxInflightBytes);
+        Require(MaxDeferredBytes >= 0, nameof(MaxDeferredBytes), MaxDeferredBytes);
         Require(MaxEntryBytes > 0, nameof(MaxEntryBytes), MaxEntryBytes);
         Require(MaxPendingBytes > 0, nameof(MaxPendingBytes), MaxPendingBytes);
         Require(MaxPendingReads > 0, nameof(MaxPendingReads), MaxPendingReads);

@@ -201,7 +201,8 @@ internal sealed class RaftLog
             return;
         Invariant.Check(index <= HandedOut, $"entry {index} was applied, but only entries up to {HandedOut} were handed out ({_name})");
         Applied = index;
-        _confChanges.RemoveAll(i => i <= index);
+        while (_confChanges.Count > 0 && _confChanges[0] <= index)
+            _confChanges.RemoveAt(0);
     }
 
     public void Compact(ulong index)

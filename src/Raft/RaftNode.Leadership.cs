@@ -335,6 +335,9 @@ public sealed partial class RaftNode
         {
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
+            // The next write would wait a tick for a silent follower.
+            if (!AllFollowers(static (_, peer) => peer.IsSpare || peer.RecentlyActive))
+                ForgetSpares();
             if (!IsMajorityActive())
             {
                 BecomeFollower(Term, 0, "it has not heard from a majority for an election timeout");
@@ -347,6 +350,8 @@ public sealed partial class RaftNode
                 return;
             }
         }
+        if (MayDeferUncommitted)
+            ReleaseDeferred();
         if (++_heartbeatElapsed < HeartbeatInterval)
             return;
         _heartbeatElapsed = 0;
@@ -358,9 +363,11 @@ public sealed partial class RaftNode
     /// renew the lease, and tell the followers what is committed.
     /// </summary>
     private int HeartbeatInterval =>
-        _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(peer => HasWholeLog(peer) || IsAbsent(peer))
+        _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(static (node, peer) => node.NeedsNothing(peer))
             ? _config.QuietHeartbeatTicks
             : _config.HeartbeatTicks;
+
+    private bool NeedsNothing(Progress peer) => HasWholeLog(peer) || IsAbsent(peer) || (HasDeferred(peer) && peer.Match + 1 == peer.Next);
 
     /// <summary>
     /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its clients look elsewhere
@@ -385,6 +392,7 @@ public sealed partial class RaftNode
         ResetLease();
         foreach (var member in _group.Members)
             _progress[member] = NewProgress(member);
+        ReleaseDeferred();
         _termStartIndex = LastIndex + 1;
         // Once this empty entry is committed, the leader knows what earlier terms have committed (paper 8).
         AppendAsLeader(new Entry());
@@ -491,8 +499,14 @@ public sealed partial class RaftNode
     private void StartRound(TimeSpan now)
     {
         var context = NewRound(now);
-        foreach (var peer in _progress.Values.Where(p => p.Id != Id))
+        var hadDeferred = _releasedUpTo < LastIndex;
+        ReleaseDeferred();
+        for (var i = 0; i < _progress.Count; i++)
         {
+            // A spare follower's entries take the place of its heartbeat.
+            var peer = _progress.GetValueAtIndex(i);
+            if (peer.Id == Id || (hadDeferred && peer.IsSpare && SendAppends(peer, context)))
+                continue;
             // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
             var commit = Math.Min(peer.Match, PublicCommit);
             Send(new Message
@@ -521,7 +535,7 @@ public sealed partial class RaftNode
 
     private void ConfirmRounds()
     {
-        var confirmed = _group.Reached(id => id == Id ? _round : _progress[id].AckedRound);
+        var confirmed = _group.Reached(this, static (node, id) => id == node.Id ? node._round : node._progress[id].AckedRound);
         while (_roundsSent.TryPeek(out var sent) && sent.Round <= confirmed)
         {
             _leaseFrom = sent.SentAt;
@@ -564,14 +578,14 @@ public sealed partial class RaftNode
     public bool IsQuiet =>
         IsLeader && IsSettled && HasCommittedInTerm && _transferee == 0 && !_group.IsJoint
         && _newReads.Count == 0 && _roundReads.Count == 0 && _readStates.Count == 0
-        && AllFollowers(peer => (HasWholeLog(peer) && peer.SentCommit == LastIndex) || IsAbsent(peer));
+        && AllFollowers(static (node, peer) => (node.HasWholeLog(peer) && peer.SentCommit == node.LastIndex) || node.IsAbsent(peer));
 
     /// <summary>Returns whether <paramref name="predicate"/> holds for all other members.</summary>
-    private bool AllFollowers(Predicate<Progress> predicate)
+    private bool AllFollowers(Func<RaftNode, Progress, bool> predicate)
     {
         for (var i = 0; i < _progress.Count; i++)
         {
-            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id && !predicate(peer))
+            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id && !predicate(this, peer))
                 return false;
         }
         return true;
@@ -590,7 +604,7 @@ public sealed partial class RaftNode
     /// <summary>
     /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.
     /// </summary>
-    public int IdleTicks => Math.Max(0, -1 + (IsLeader
+    public int IdleTicks => IsLeader && MayDeferUncommitted ? 0 : Math.Max(0, -1 + (IsLeader
         ? Math.Min(_config.ElectionTimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
         : _electionTimeout - _electionElapsed));
 

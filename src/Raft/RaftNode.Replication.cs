@@ -25,6 +25,12 @@ public sealed partial class RaftNode
     /// </summary>
     private ulong _announceUpTo;
 
+    /// <summary>No entry up to this index is deferred.</summary>
+    private ulong _releasedUpTo;
+
+    /// <summary>The size of the entries after <see cref="_releasedUpTo"/>.</summary>
+    private long _deferredBytes;
+
     private readonly List<SnapshotRequest> _snapshotRequests = [];
 
     /// <summary>
@@ -148,6 +154,10 @@ public sealed partial class RaftNode
         _log.Append(entry);
         if (announceCommit)
             _announceUpTo = entry.Index;
+        _deferredBytes += EntryCache.SizeOf(entry);
+        // An append to all followers saves the heartbeat that is soon due.
+        if (_deferredBytes > Math.Min(_config.MaxDeferredBytes, CachedBytesForFollowers) || _heartbeatElapsed >= _config.HeartbeatTicks)
+            ReleaseDeferred();
     }
 
     /// <summary>Sends what is new. The appends are a round, like heartbeats. If all members get one, the next heartbeat can wait.</summary>
@@ -193,7 +203,7 @@ public sealed partial class RaftNode
     {
         if (peer.Id == Id || peer.State == ReplicationState.Snapshot)
             return SendStep.Nothing;
-        var hasNews = peer.Next <= LastIndex || peer.State == ReplicationState.Probe
+        var hasNews = (peer.Next <= LastIndex && !HasDeferred(peer)) || peer.State == ReplicationState.Probe
             || peer.SentCommit < Math.Min(PublicCommit, _announceUpTo);
         var idle = peer.IsPaused || !hasNews;
         if (idle && !peer.NeedsEmptyAppend)
@@ -275,6 +285,32 @@ public sealed partial class RaftNode
         }
     }
 
+    // ---- leader: deferred appends
+    // A commit needs only a majority. The spare followers get new entries later, many in one message and one write. Safety doesn't depend
+    // on this, because the network may delay any message. Progress does: an entry that is not committed at a tick goes to all followers,
+    // and the first to answer are no longer spare.
+
+    /// <summary>
+    /// The first entry that is held back from a follower; 0 if there is none. Invariant: after a tick, entries are held back only if the
+    /// whole log is committed, and none for more than <see cref="RaftConfig.QuietHeartbeatTicks"/>.
+    /// </summary>
+    public ulong FirstDeferredIndex => _progress.Values.Where(HasDeferred).Select(p => p.Next).DefaultIfEmpty().Min();
+
+    /// <summary>Returns whether entries are held back from the follower.</summary>
+    private bool HasDeferred(Progress peer) =>
+        peer is { IsSpare: true, NeedsEmptyAppend: false, State: ReplicationState.Replicate } && _transferee == 0
+        && peer.Next <= LastIndex && peer.Next > Math.Max(_releasedUpTo, _announceUpTo);
+
+    private bool MayDeferUncommitted => LastIndex > Math.Max(CommittedIndex, _releasedUpTo);
+
+    private void ReleaseDeferred() => (_releasedUpTo, _deferredBytes) = (LastIndex, 0);
+
+    private void ForgetSpares()
+    {
+        foreach (var peer in _progress.Values)
+            peer.IsSpare = false;
+    }
+
     // ---- leader: answers
 
     private void HandleFromFollower(Message message)
@@ -314,8 +350,11 @@ public sealed partial class RaftNode
             index <= LastIndex,
             $"peer {peer.Id} acknowledged entry {index}, but the leader's last entry is {LastIndex} (term {Term}, {_config.Name}): "
                 + $"there may be two leaders");
+        var isSpare = index <= CommittedIndex
+            || index <= _group.Reached(this, static (node, id) => id == node.Id ? node.LastIndex : node._progress[id].Match);
         if (!peer.Acknowledge(index))
             return;
+        peer.IsSpare = isSpare;
         TryCommit();
         SendTimeoutNowIfCaughtUp(peer);
     }
@@ -326,7 +365,7 @@ public sealed partial class RaftNode
     /// </summary>
     private void TryCommit()
     {
-        var reached = _group.Reached(id => id == Id ? DurableIndex : _progress[id].Match);
+        var reached = _group.Reached(this, static (node, id) => id == node.Id ? node.DurableIndex : node._progress[id].Match);
         if (reached > CommittedIndex && _log.TermAt(reached) == Term)
             _log.CommitTo(reached);
     }
@@ -393,7 +432,13 @@ public sealed partial class RaftNode
     private void Acknowledge(Message message, ulong index)
     {
         var leader = message.From;
-        var waiting = _outbox.FindLast(m => m.MsgType == MessageType.MsgAppendResponse && !m.Reject && m.To == leader && m.Term == Term);
+        Message? waiting = null;
+        foreach (var unsent in _outbox)
+        {
+            if (unsent is { MsgType: MessageType.MsgAppendResponse, Reject: false } && unsent.To == leader && unsent.Term == Term)
+                waiting = unsent;
+        }
+
         if (waiting is null)
         {
             Send(new Message { MsgType = MessageType.MsgAppendResponse, To = leader, Index = index, Context = message.Context });
@@ -585,6 +630,7 @@ public sealed partial class RaftNode
             _progress.Remove(gone);
         foreach (var added in _group.Members.Where(m => !_progress.ContainsKey(m)))
             _progress[added] = NewProgress(added);
+        ForgetSpares();
         if (!_group.Voters.Contains(_transferee))
             GiveUpTransfer("its target is no longer a voter");
         if (!_group.IsVoter(Id))

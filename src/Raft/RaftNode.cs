@@ -278,18 +278,18 @@ public sealed partial class RaftNode
         }
         var committed = HandOut();
         var write = _writing is null && NeedsWrite;
-        var entries = write ? _log.BeginWrite() : [];
+        IReadOnlyList<Entry> entries = write ? _log.BeginWrite() : Array.Empty<Entry>();
         // If there is no write to wait for, the messages that still wait are about a log or a vote that no longer exists.
         if (_writing is null && !write)
-            _outbox.RemoveAll(DependsOnWrite);
+            TakeMessages(static (node, m) => node.DependsOnWrite(m));
         var ready = new Ready
         {
             Number = ++_readyNumber,
-            Messages = TakeMessages(m => !DependsOnWrite(m)),
+            Messages = TakeMessages(static (node, m) => !node.DependsOnWrite(m)),
             HardState = write ? new HardState { Term = Term, Vote = _vote, Commit = Math.Min(CommittedIndex, _log.WritingIndex) } : null,
             Entries = entries,
             Snapshot = write ? _log.PendingSnapshot : null,
-            MessagesAfterPersist = write ? TakeMessages(IsCoveredByWrite) : [],
+            MessagesAfterPersist = write ? TakeMessages(static (node, m) => node.IsCoveredByWrite(m)) : [],
             CommittedEntries = committed,
             ReadStates = Take(_readStates),
             DroppedReads = Take(_droppedReads),
@@ -369,19 +369,28 @@ public sealed partial class RaftNode
     private bool IsCoveredByWrite(Message message) =>
         message.MsgType != MessageType.MsgAppendResponse || message.Reject || message.Index <= _log.WritingIndex;
 
-    private IReadOnlyList<Message> TakeMessages(Predicate<Message> which)
+    private Message[] TakeMessages(Func<RaftNode, Message, bool> which)
     {
-        if (_outbox.Count == 0)
+        var count = 0;
+        foreach (var message in _outbox)
+            count += which(this, message) ? 1 : 0;
+        if (count == 0)
             return [];
-        var taken = _outbox.FindAll(which);
-        if (taken.Count == _outbox.Count)
-            _outbox.Clear();
-        else if (taken.Count > 0)
-            _outbox.RemoveAll(which);
+        var taken = new Message[count];
+        var kept = 0;
+        for (var i = 0; i < _outbox.Count; i++)
+        {
+            if (which(this, _outbox[i]))
+                taken[i - kept] = _outbox[i];
+            else
+                _outbox[kept++] = _outbox[i];
+        }
+
+        _outbox.RemoveRange(kept, count);
         return taken;
     }
 
-    private static IReadOnlyList<T> Take<T>(List<T> list)
+    private static T[] Take<T>(List<T> list)
     {
         if (list.Count == 0)
             return [];
@@ -449,9 +458,11 @@ public sealed partial class RaftNode
             _applyingBytes -= _applying.Dequeue().Bytes;
     }
 
+    private long CachedBytesForFollowers => Math.Min(_config.MaxCachedLogBytes, _config.CachedLogShare?.Bytes ?? long.MaxValue);
+
     private void Evict()
     {
-        var forFollowers = Math.Min(_config.MaxCachedLogBytes, _config.CachedLogShare?.Bytes ?? long.MaxValue);
+        var forFollowers = CachedBytesForFollowers;
         _log.Evict(LastIndexOfAllFollowers(), forFollowers, forFollowers + _config.MaxPendingBytes);
     }
 

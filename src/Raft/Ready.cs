@@ -19,7 +19,7 @@ public sealed record Ready
     public required ulong Number { get; init; }
 
     /// <summary>Messages that may leave at once: everything that they depend on is durable.</summary>
-    public IReadOnlyList<Message> Messages { get; init; } = [];
+    public Message[] Messages { get; init; } = [];
 
     /// <summary>
     /// The whole hard state; null if there is nothing to write. A new commit index alone needs no write, unless it has passed a
@@ -41,25 +41,25 @@ public sealed record Ready
     /// <summary>
     /// Messages that depend on the write of this Ready, such as votes and acknowledgements. Empty if there is nothing to write.
     /// </summary>
-    public IReadOnlyList<Message> MessagesAfterPersist { get; init; } = [];
+    public Message[] MessagesAfterPersist { get; init; } = [];
 
     /// <summary>Committed entries to apply. They are durable here, and each is handed out once, in order.</summary>
     public IReadOnlyList<Entry> CommittedEntries { get; init; } = [];
 
     /// <summary>Reads that may be served once the state machine has applied their index.</summary>
-    public IReadOnlyList<ReadState> ReadStates { get; init; } = [];
+    public ReadState[] ReadStates { get; init; } = [];
 
     /// <summary>The ids of reads that will get no answer, because this peer no longer leads.</summary>
-    public IReadOnlyList<ulong> DroppedReads { get; init; } = [];
+    public ulong[] DroppedReads { get; init; } = [];
 
     /// <summary>Old entries to read from the journal; answered with <see cref="RaftNode.ProvideEntries"/>.</summary>
-    public IReadOnlyList<LogRead> LogReads { get; init; } = [];
+    public LogRead[] LogReads { get; init; } = [];
 
     /// <summary>
     /// Followers that need a snapshot, or, on a peer without a leader, voters that have no data; answered with
     /// <see cref="RaftNode.ProvideSnapshot"/>.
     /// </summary>
-    public IReadOnlyList<SnapshotRequest> SnapshotRequests { get; init; } = [];
+    public SnapshotRequest[] SnapshotRequests { get; init; } = [];
 
     /// <summary>Set if the leader, the term or this peer's role has changed since the last Ready.</summary>
     public SoftState? SoftState { get; init; }

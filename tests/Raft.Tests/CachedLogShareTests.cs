@@ -19,7 +19,7 @@ public class CachedLogShareTests
         group.Heal();
         group.Tick(1, group[1].Config.HeartbeatTicks * 2);
         var reads = 0;
-        group.Stabilize((_, ready) => reads += ready.LogReads.Count);
+        group.Stabilize((_, ready) => reads += ready.LogReads.Length);
         Assert.Equal(readsJournal, reads > 0);
         Assert.Equal(group[1].Node.LastIndex, group[3].Node.LastIndex);
     }

@@ -121,7 +121,7 @@ public class GroupConfigTests
         !group.Learners.Intersect(group.Voters.Concat(group.Outgoing)).Any()
         && group.LearnersNext.All(group.Outgoing.Contains)
         && !group.LearnersNext.Intersect(group.Voters).Any()
-        && group.Voters.Count > 0
+        && group.Voters.Length > 0
         && GroupConfig.From(group.ToConfState()).ToConfState().Equals(group.ToConfState());
 
     /// <summary>Tries every set of peers as a majority of one configuration, and the remaining peers as a majority of the other.</summary>

@@ -101,6 +101,7 @@ internal sealed class Cluster
             MaxApplyingBytes = World.Pick([1L, 300, 1 << 20]),
             MaxPendingReads = World.Pick([1, 3, 1000]),
             PreVote = !World.Chance(0.1),
+            MaxDeferredBytes = World.Pick([0L, 200, 1 << 20, 1 << 20]),
         };
     }
 }

@@ -58,8 +58,8 @@ internal sealed partial class SimNode
         foreach (var dropped in ready.DroppedReads)
             if (_reads.Remove(dropped, out var operation))
                 Fail(operation);
-        if (ready.DroppedReads.Count > 0)
-            _world.Coverage.Count("reads dropped by a lost leadership", ready.DroppedReads.Count);
+        if (ready.DroppedReads.Length > 0)
+            _world.Coverage.Count("reads dropped by a lost leadership", ready.DroppedReads.Length);
         ServeReads();
         foreach (var read in ready.LogReads)
             ReadLog(read);

@@ -31,6 +31,7 @@ internal sealed partial class SimNode
     private TimeSpan _outputsHeldUntil;
     private bool _pumpScheduled;
     private bool _tickIsDue;
+    private (ulong First, int Ticks) _deferred;
 
     public SimNode(Cluster cluster, ulong id, Disk disk)
     {
@@ -175,7 +176,18 @@ internal sealed partial class SimNode
     {
         _tickIsDue = false;
         Raft!.Tick(LocalNow);
+        CheckDeferredAppends(Raft);
         ScheduleTick();
+    }
+
+    private void CheckDeferredAppends(RaftNode raft)
+    {
+        var first = raft.FirstDeferredIndex;
+        _deferred = (first, first == _deferred.First ? _deferred.Ticks + 1 : 1);
+        World.Check(
+            first == 0 || (raft.CommittedIndex == raft.LastIndex && _deferred.Ticks < _cluster.Settings.QuietHeartbeatTicks),
+            () => $"peer {raft.Id} defers entry {first} after {_deferred.Ticks} ticks; "
+                + $"{raft.CommittedIndex} of {raft.LastIndex} entries are committed");
     }
 
     /// <summary>

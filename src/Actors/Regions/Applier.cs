@@ -1,5 +1,6 @@
 using Akka.Actor;
 using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
@@ -8,7 +9,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// The actor around an <see cref="EntryApplier{TPeer}"/>. Each region always uses the same applier. All entries waiting in the mailbox are
+/// The actor around an <see cref="EntryApplier{TPeer}"/>. Each region always uses the same applier. All entries waiting in its inbox are
 /// written in one RocksDB batch. Runs on its own dispatcher, because a write may wait for the disk.
 /// </summary>
 internal sealed class Applier : UntypedActor, IWithTimers
@@ -38,30 +39,64 @@ internal sealed class Applier : UntypedActor, IWithTimers
     }
 
     private readonly EntryApplier<IActorRef> _applier;
+    private readonly ApplierInbox _inbox;
     private readonly StoreQueues _queues;
 
-    public Applier(IDataEngine engine, int batchBytes, TimeSpan gatherTime, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher)
+    public Applier(
+        ApplierInbox inbox, IDataEngine engine, StoreSettings settings, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher)
     {
-        _queues = queues;
+        (_inbox, _queues) = (inbox, queues);
         var self = Self;
         _applier = new EntryApplier<IActorRef>(
-            engine, batchBytes, (peer, message) => peer.Tell(message, self), () => self.Tell(Flush.Instance),
-            () => Timers!.StartSingleTimer("gathered", FlushGathered.Instance, gatherTime), new RegionLog(LiveLog.Of(Context)),
+            engine, settings.ApplyBatchBytes, (peer, message) => peer.Tell(message, self), () => self.Tell(Flush.Instance),
+            () => StartGathering(settings.ApplyGatherTime), new RegionLog(LiveLog.Of(Context)),
             (peer, wanted) => hasher.Tell(new SlowWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <param name="gatherTime">How long entries are gathered if no client waits for them.</param>
     /// <param name="queues">Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.</param>
     /// <param name="hasher">The <see cref="SlowWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
     public static Props Props(
-        IDataEngine engine, int batchBytes, TimeSpan gatherTime, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher) =>
-        Akka.Actor.Props.Create(() => new Applier(engine, batchBytes, gatherTime, queues, hashes, hasher));
+        ApplierInbox inbox, IDataEngine engine, StoreSettings settings, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher) =>
+        Akka.Actor.Props.Create(() => new Applier(inbox, engine, settings, queues, hashes, hasher));
 
     protected override void PostStop() => _applier.Dispose();
 
     protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case ApplierInbox:
+                EmptyInbox();
+                break;
+            case Flush:
+                _applier.Write();
+                break;
+            case FlushGathered:
+                _inbox.NoteTimer(isRunning: false);
+                EmptyInbox();
+                _applier.WriteGathered();
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void StartGathering(TimeSpan time)
+    {
+        Timers.StartSingleTimer("gathered", FlushGathered.Instance, time);
+        _inbox.NoteTimer(isRunning: true);
+    }
+
+    private void EmptyInbox()
+    {
+        foreach (var envelope in _inbox.TakeAll())
+            Handle(envelope.Message, envelope.Sender);
+    }
+
+    private void Handle(object message, IActorRef sender)
     {
         switch (message)
         {
@@ -71,20 +106,14 @@ internal sealed class Applier : UntypedActor, IWithTimers
                 break;
             case SafeTsQuestion question:
                 if (_applier.Resolve(question.RegionId, question.Bound) is { } state)
-                    Sender.Tell(new SafeTsAnswer(question, state));
-                break;
-            case Flush:
-                _applier.Write();
-                break;
-            case FlushGathered:
-                _applier.WriteGathered();
+                    sender.Tell(new SafeTsAnswer(question, state));
                 break;
             case Register register:
                 _applier.Register(register.Peer, register.Applier);
                 break;
             case Unregister unregister:
                 _applier.Unregister(unregister.RegionId);
-                Sender.Tell(new PeerMessage.ApplierReleased(unregister.RegionId));
+                sender.Tell(new PeerMessage.ApplierReleased(unregister.RegionId));
                 break;
             default:
                 Unhandled(message);

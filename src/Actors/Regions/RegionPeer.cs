@@ -40,7 +40,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     private readonly StoreServices _services;
     private readonly PeerStart _start;
-    private readonly IActorRef _applier;
+    private readonly ApplierInbox _applier;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly string _writerId = Guid.NewGuid().ToString();
     private readonly RegionLog _events;
@@ -277,17 +277,17 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         }));
     }
 
-    void IPeerHost.RegisterApplier(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier));
+    void IPeerHost.RegisterApplier(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier), Self);
 
-    void IPeerHost.UnregisterApplier() => _applier.Tell(new Applier.Unregister(_start.RegionId));
+    void IPeerHost.UnregisterApplier() => _applier.Tell(new Applier.Unregister(_start.RegionId), Self);
 
     void IPeerHost.Apply(IReadOnlyList<Entry> entries, bool isAwaited)
     {
-        // Followers gather their entries on purpose.
-        if (entries.Count > 0 && _shell.Peer is { IsLeader: true })
+        // Other entries gather on purpose.
+        if (entries.Count > 0 && isAwaited && _shell.Peer is { IsLeader: true })
             _monitor.OnApplying(entries[^1].Index);
         _services.Queues.Applying.Enter(entries.Count);
-        _applier.Tell(new Applier.Apply(_start.RegionId, entries, isAwaited));
+        _applier.Tell(new Applier.Apply(_start.RegionId, entries, isAwaited), Self);
     }
 
     void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);

@@ -72,7 +72,7 @@ internal sealed record StoreServices
 
     public required StoreQueues Queues { get; init; }
 
-    public required IReadOnlyList<IActorRef> Appliers { get; init; }
+    public required IReadOnlyList<ApplierInbox> Appliers { get; init; }
 
     public required ReaderPool Readers { get; init; }
 
@@ -142,5 +142,5 @@ internal sealed record StoreServices
         }
     }
 
-    public IActorRef ApplierOf(ulong regionId) => Appliers[(int)(regionId % (ulong)Appliers.Count)];
+    public ApplierInbox ApplierOf(ulong regionId) => Appliers[(int)(regionId % (ulong)Appliers.Count)];
 }

@@ -125,9 +125,10 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         var (clock, engines, slow) = (_node.Clock, _node.Engines, "tikv.dispatchers.slow");
         var queues = new StoreQueues();
         _hashes = new ReplicaHashes(engines.Data, mode, clock);
-        var applier = Applier.Props(
-            engines.Data, _settings.Store.ApplyBatchBytes, _settings.Store.ApplyGatherTime, queues, _hashes,
-            Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher"));
+        var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
+        var appliers = Enumerable.Range(1, _settings.Store.Appliers).Select(i => new ApplierInbox(inbox => Context.ActorOf(
+            Applier.Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher).WithDispatcher("tikv.dispatchers.apply"),
+            $"applier-{i}")));
         counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
         _services = new StoreServices
@@ -147,7 +148,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Counters = counters,
             Ticks = new StoreTicks(_settings.Store.TickInterval),
             Queues = queues,
-            Appliers = Pool("applier", _settings.Store.Appliers, applier.WithDispatcher("tikv.dispatchers.apply")),
+            Appliers = [.. appliers],
             Readers = new ReaderPool(
                 Pool("point-reader", _settings.Store.PointReaders, reader.WithDispatcher("tikv.dispatchers.point-read")),
                 Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))),
@@ -438,7 +439,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     void IStoreHost<IActorRef>.UnregisterApplier(ulong regionId)
     {
-        _services.ApplierOf(regionId).Tell(new Applier.Unregister(regionId));
+        _services.ApplierOf(regionId).Tell(new Applier.Unregister(regionId), Self);
         // The peer has failed, so it is no longer a leader.
         OnHandedOver(regionId);
     }

@@ -20,6 +20,16 @@ public static class RaftCommandCodec
         return UnsafeByteOperations.UnsafeWrap(bytes);
     }
 
+    /// <summary>
+    /// Returns whether a command changes rows, unlike a split, for example. It doesn't decode the command, and may miss that it does.
+    /// </summary>
+    public static bool ChangesRows(ReadOnlySpan<byte> data)
+    {
+        const byte headerTag = (RaftCmdRequest.HeaderFieldNumber << 3) | (int)WireFormat.WireType.LengthDelimited;
+        const byte requestTag = (RaftCmdRequest.RequestsFieldNumber << 3) | (int)WireFormat.WireType.LengthDelimited;
+        return data is [Version, headerTag, < 0x80 and var length, .. var rest] && length < rest.Length && rest[length] == requestTag;
+    }
+
     /// <exception cref="UnknownRaftCommandVersionException">A newer program wrote the command. The peer must stop, not skip it.</exception>
     /// <exception cref="InvalidDataException">The data is corrupt.</exception>
     public static RaftCmdRequest Decode(ReadOnlySpan<byte> data)

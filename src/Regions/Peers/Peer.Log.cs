@@ -17,6 +17,7 @@ internal sealed partial class Peer
 
     private ulong _proposedCompactIndex;
     private int _ticksSinceIdleCompaction;
+    private ulong _lastIndexAtIdleCompaction;
 
     // The truncation that is being carried out, and the newest one that was asked for meanwhile.
     private (ulong Index, ulong Term)? _truncating;
@@ -37,20 +38,35 @@ internal sealed partial class Peer
     // ---- compaction
 
     /// <summary>
+    /// Looks at a large log in every tick, and at a small one now and then. A compaction costs each replica several syncs, so a region that
+    /// is being written waits for many more entries than an idle one.
+    /// </summary>
+    private void TickCompaction()
+    {
+        const ulong busyFactor = 16;
+        if (++_ticksSinceIdleCompaction < _config.IdleCompactionTicks)
+        {
+            ProposeCompaction(null);
+            return;
+        }
+
+        ProposeCompaction(_config.IdleLogEntries * (LastIndex == _lastIndexAtIdleCompaction ? 1 : busyFactor));
+        (_ticksSinceIdleCompaction, _lastIndexAtIdleCompaction) = (0, LastIndex);
+    }
+
+    /// <summary>
     /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are enough of them to be
     /// worth a command. Beyond a limit, entries that followers still need are compacted too, until half of the limit is left. The limit is
     /// higher for a follower that is catching up.
     /// </summary>
-    /// <param name="isIdle">True to compact a small log as well.</param>
-    private void ProposeCompaction(bool isIdle)
+    /// <param name="minEntries">If not null, a small log is compacted as well, provided that this removes more entries.</param>
+    private void ProposeCompaction(ulong? minEntries)
     {
         // A replica that needs a snapshot could not get one.
         if (Merge.IsPrepared)
             return;
         var bytes = _segments.TotalBytes;
-        if (isIdle)
-            _ticksSinceIdleCompaction = 0;
-        if (bytes < _config.LogCompactionThresholdBytes && !isIdle)
+        if (bytes < _config.LogCompactionThresholdBytes && minEntries is null)
             return;
 
         var target = AppliedIndex;
@@ -66,7 +82,7 @@ internal sealed partial class Peer
         }
 
         var gain = target > _raft.TruncatedIndex ? target - _raft.TruncatedIndex : 0;
-        if (gain <= (bytes < _config.LogCompactionThresholdBytes ? _config.IdleLogEntries : 0) || target <= _proposedCompactIndex)
+        if (gain <= (bytes < _config.LogCompactionThresholdBytes ? minEntries : 0) || target <= _proposedCompactIndex)
             return;
         if (_raft.TermAt(target) is not { } term)
             return;
@@ -151,7 +167,7 @@ internal sealed partial class Peer
     private void OnLogRead(LogRead read)
     {
         if (_segments.Locate(read.FirstIndex, read.LastIndex) is { } events)
-            Out.LogReads.Add(new LogReadTask(read, events.FromSequenceNr, events.ToSequenceNr));
+            Out.LogReads = [.. Out.LogReads, new LogReadTask(read, events.FromSequenceNr, events.ToSequenceNr)];
         else
             _raft.ProvideEntries(read, []);
     }

@@ -61,13 +61,18 @@ internal sealed partial class Peer
     /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers
     /// refuse it.
     /// </param>
-    private sealed record Proposal(ulong Index, ulong Term, IReadOnlyList<RegionRequest> Requests, bool EndsEarly)
+    private sealed record Proposal(ulong Index, ulong Term, RegionRequest[] Requests, bool EndsEarly)
     {
         /// <summary>
         /// Blind writes that were answered at the commit. They count as pending until they are applied,
         /// so a slow applier slows clients down.
         /// </summary>
-        public IReadOnlyList<WriteRequest> Answered { get; init; } = [];
+        public int AnsweredWrites { get; init; }
+
+        public int AnsweredBytes { get; init; }
+
+        /// <summary>True if the entry has only blind writes, and all were answered at the commit.</summary>
+        public bool HasOnlyAnsweredWrites { get; init; }
     }
 
     // ---- admission
@@ -135,7 +140,7 @@ internal sealed partial class Peer
                 break;
             case SplitRequest split:
                 _splitsWithoutIds++;
-                Out.SplitIdsWanted.Add(split);
+                Out.SplitIdsWanted = [.. Out.SplitIdsWanted, split];
                 break;
             case MergeRequest merge:
                 Merge.Submit(merge);
@@ -328,7 +333,7 @@ internal sealed partial class Peer
     };
 
     private void Propose(
-        IReadOnlyList<RegionRequest> requests, RaftCmdRequest command, long bytes = 0, ulong requiredTerm = 0, bool announceCommit = true)
+        RegionRequest[] requests, RaftCmdRequest command, long bytes = 0, ulong requiredTerm = 0, bool announceCommit = true)
     {
         command.Header = Header();
         var result = _raft.Propose(RaftCommandCodec.Encode(command), requiredTerm, announceCommit: announceCommit);
@@ -337,7 +342,7 @@ internal sealed partial class Peer
         Track(result, requests, bytes);
     }
 
-    private void Track(ProposeResult result, IReadOnlyList<RegionRequest> requests, long bytes)
+    private void Track(ProposeResult result, RegionRequest[] requests, long bytes)
     {
         if (!result.Accepted)
         {
@@ -364,7 +369,7 @@ internal sealed partial class Peer
         for (var node = _proposals.Last; node is not null && node.Value.Index >= entries[0].Index; node = node.Previous)
         {
             var requests = node.Value.Requests;
-            for (var i = 0; node.Value.Index <= entries[^1].Index && i < requests.Count; i++)
+            for (var i = 0; node.Value.Index <= entries[^1].Index && i < requests.Length; i++)
                 requests[i].Timeline?.Enter(stage);
         }
     }
@@ -410,10 +415,18 @@ internal sealed partial class Peer
             var proposal = node.Value;
             if (!proposal.EndsEarly || proposal.Term != Term)
                 continue;
-            var requests = proposal.Requests.ToLookup(Scheduler.MayEndEarly);
-            node.Value =
-                proposal with { Requests = [.. requests[false]], Answered = [.. requests[true].OfType<WriteRequest>()], EndsEarly = false };
-            foreach (var request in requests[true])
+            var (early, late) = (proposal.Requests, Array.Empty<RegionRequest>());
+            if (!Array.TrueForAll(early, Scheduler.MayEndEarly))
+                (early, late) = (Array.FindAll(early, Scheduler.MayEndEarly), Array.FindAll(early, r => !Scheduler.MayEndEarly(r)));
+            node.Value = proposal with
+            {
+                Requests = late,
+                AnsweredWrites = early.Count(r => r is WriteRequest),
+                AnsweredBytes = early.Sum(BytesOf),
+                HasOnlyAnsweredWrites = late.Length == 0 && Array.TrueForAll(early, r => r is WriteRequest),
+                EndsEarly = false,
+            };
+            foreach (var request in early)
             {
                 if (request is LatchedRequest latched)
                     Scheduler.EndStep(latched, null);
@@ -421,6 +434,21 @@ internal sealed partial class Peer
                     Reply(request, null);
             }
         }
+    }
+
+    /// <summary>
+    /// Returns whether writes wait until these committed entries are applied. Those that were answered at the commit don't, unless they
+    /// take much of the room for new writes.
+    /// </summary>
+    private bool WritesAwaitApplication(IReadOnlyList<Protocol.Eraftpb.Entry> entries)
+    {
+        for (var node = _proposals.Last; node is not null && node.Value.Index >= entries[0].Index; node = node.Previous)
+        {
+            if (node.Value.Index <= entries[^1].Index && !node.Value.HasOnlyAnsweredWrites)
+                return true;
+        }
+
+        return PendingWrites > _config.MaxPendingRequests / 16 || PendingWriteBytes > _config.MaxPendingBytes / 16;
     }
 
     private void SettleProposals(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects)
@@ -452,8 +480,8 @@ internal sealed partial class Peer
 
     private void Settle(Proposal proposal, Error? error, object? result = null)
     {
-        foreach (var write in proposal.Answered)
-            RemovePending(write);
+        _pendingWrites -= proposal.AnsweredWrites;
+        _pendingWriteBytes -= proposal.AnsweredBytes;
         foreach (var request in proposal.Requests)
             Settle(request, error, result);
     }

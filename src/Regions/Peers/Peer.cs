@@ -199,7 +199,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             LeaveJointConfiguration();
             Recover();
             Scheduler.ProposeLongLivedLocks();
-            ProposeCompaction(isIdle: ++_ticksSinceIdleCompaction >= _config.IdleCompactionTicks);
+            TickCompaction();
         }
 
         Merge.Tick();
@@ -264,7 +264,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             SettleCommitted(ready.CommittedEntries[^1].Index);
             EnterStage(ready.CommittedEntries, RequestStage.Apply);
             Out.Apply = ready.CommittedEntries;
-            Out.AwaitsApplication |= IsLeader || Reads.AwaitsApplication;
+            Out.AwaitsApplication |= IsAwaited(ready.CommittedEntries);
+            Reads.OnHandedOut();
         }
 
         foreach (var read in ready.ReadStates)
@@ -275,9 +276,23 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             OnLogRead(read);
         foreach (var request in ready.SnapshotRequests)
         {
-            Out.SnapshotRequests.Add(request);
+            Out.SnapshotRequests = [.. Out.SnapshotRequests, request];
             Merge.OnSnapshotNeeded(request.To);
         }
+    }
+
+    /// <summary>Returns whether committed entries have to be applied at once. Others gather, and are applied together.</summary>
+    private bool IsAwaited(IReadOnlyList<Entry> entries)
+    {
+        if (Reads.AwaitsApplication || (IsLeader && WritesAwaitApplication(entries)))
+            return true;
+        for (var i = 0; i < entries.Count; i++)
+        {
+            if (!RaftCommandCodec.ChangesRows(entries[i].Data.Span))
+                return true;
+        }
+
+        return false;
     }
 
     private void Persist(Ready ready)
@@ -365,7 +380,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         AppliedIndex = appliedIndex;
         _raft.AdvanceApplied(appliedIndex);
         SettleProposals(appliedIndex, effects);
-        var isSplit = effects.Any(e => e is ApplyEffect.Split);
+        var isSplit = effects.Count > 0 && effects.Any(e => e is ApplyEffect.Split);
         if (effects.Count > 0 && effects.Any(e => e is ApplyEffect.Merged))
             Scheduler.Merged();
         Scheduler.Applied(isSplit, _raft.HasAppliedInTerm && appliedIndex == CommittedIndex ? locks : null);
@@ -388,7 +403,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
                 break;
             case ApplyEffect.Split split:
                 Region = split.Derived;
-                Out.RangeChanges.Add(new SplitTask(split.Derived, split.Regions, split.Created, IsLeader));
+                Out.RangeChanges = [.. Out.RangeChanges, new SplitTask(split.Derived, split.Regions, split.Created, IsLeader)];
                 Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.MergePrepared prepared:
@@ -470,7 +485,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         IsInitialized && State == PeerState.Normal && !_handsOver && AppliedIndex == _raft.LastIndex && _pulling is null
         && _proposals.Count == 0 && _pendingWrites == 0 && _splitsWithoutIds == 0 && Reads.Pending == 0 && Scheduler.IsIdle && Merge.IsIdle;
 
-    void IPeerForHibernation.CompactIdleLog() => ProposeCompaction(isIdle: true);
+    void IPeerForHibernation.CompactIdleLog() => ProposeCompaction(_config.IdleLogEntries);
 
     void IPeerForHibernation.OnWoken() => _ticksWithoutLeader = 0;
 

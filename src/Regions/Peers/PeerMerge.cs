@@ -106,7 +106,7 @@ internal sealed class PeerMerge
     public void Submit(MergeRequest request)
     {
         _pendingRequests++;
-        _peer.Out.MergesWanted.Add(request);
+        _peer.Out.MergesWanted = [.. _peer.Out.MergesWanted, request];
     }
 
     /// <summary>
@@ -151,7 +151,7 @@ internal sealed class PeerMerge
     public void OnMerged(ApplyEffect.Merged merged)
     {
         Reset(null);
-        _peer.Out.RangeChanges.Add(new MergeTask(merged.Region, merged.Source, merged.PreparedAt));
+        _peer.Out.RangeChanges = [.. _peer.Out.RangeChanges, new MergeTask(merged.Region, merged.Source, merged.PreparedAt)];
         _peer.Out.SyncMerge = merged.Index;
     }
 

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Peers;
 
 /// <summary>
 /// The work that a <see cref="Peer"/> asks its shell to do now, as returned by <see cref="Peer.TakeOutput"/>. No part of it has to wait for
-/// another part.
+/// another part. The rare parts are arrays, which cost nothing while they are empty.
 /// </summary>
 internal sealed class PeerOutput
 {
@@ -31,8 +31,7 @@ internal sealed class PeerOutput
     public IReadOnlyList<Entry> Apply { get; set; } = [];
 
     /// <summary>
-    /// True if a request waits until all entries handed out so far are applied. Otherwise a follower's entries may be applied later,
-    /// together.
+    /// True if a request waits until all entries handed out so far are applied. Otherwise they may be applied later, together.
     /// </summary>
     public bool AwaitsApplication { get; set; }
 
@@ -48,10 +47,10 @@ internal sealed class PeerOutput
     public List<PeerReply> Replies { get; } = [];
 
     /// <summary>Old entries to read from the journal; then <see cref="Peer.ProvideEntries"/>.</summary>
-    public List<LogReadTask> LogReads { get; } = [];
+    public LogReadTask[] LogReads { get; set; } = [];
 
     /// <summary>Followers that need a snapshot of the region; then <see cref="Peer.ProvideSnapshot"/>.</summary>
-    public List<SnapshotRequest> SnapshotRequests { get; } = [];
+    public SnapshotRequest[] SnapshotRequests { get; set; } = [];
 
     /// <summary>
     /// An announced snapshot whose data has to be pulled from the sender's store; then <see cref="Peer.SnapshotStaged"/>, or
@@ -82,15 +81,15 @@ internal sealed class PeerOutput
     public TruncateTask? Truncate { get; set; }
 
     /// <summary>Splits for which PD has to be asked for ids; then <see cref="Peer.ProposeSplit"/>.</summary>
-    public List<SplitRequest> SplitIdsWanted { get; } = [];
+    public SplitRequest[] SplitIdsWanted { get; set; } = [];
 
     /// <summary>
     /// Requested merges for which the other region's state on this store has to be read; then <see cref="PeerMerge.Propose"/>.
     /// </summary>
-    public List<MergeRequest> MergesWanted { get; } = [];
+    public MergeRequest[] MergesWanted { get; set; } = [];
 
     /// <summary>The splits, and the merges of other regions into this one, that were applied here, in their order.</summary>
-    public List<RangeChange> RangeChanges { get; } = [];
+    public RangeChange[] RangeChanges { get; set; } = [];
 
     /// <summary>
     /// If not null, the data engine has to be synced because a merge has been applied; then <see cref="PeerMerge.Stored"/> with this index.

@@ -71,6 +71,9 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
 
     private ulong _lastReadId = (ulong)random.NextInt64();
 
+    /// <summary>Whether this peer has read as the leader since it last handed out entries to be applied.</summary>
+    private bool _hasLeaderRead;
+
     /// <summary>The number of reads that wait, without latched requests. At most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
     public int Pending { get; private set; }
 
@@ -80,8 +83,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// <summary>True if reads wait for a read index. Each tick checks their deadlines.</summary>
     public bool NeedsTicks => _waitingForRaft.Count + _waitingForLeader.Count > 0;
 
-    /// <summary>True if reads wait for entries that a follower would otherwise apply later, together with others.</summary>
-    public bool AwaitsApplication => _waitingForMinIndex.Count > 0;
+    /// <summary>True if reads wait until entries are applied, or probably soon will.</summary>
+    public bool AwaitsApplication => _waitingForMinIndex.Count + _waitingForApply.Count > 0 || _hasLeaderRead;
 
     /// <summary>The part of this peer's state that its store can read without asking it.</summary>
     public ReadProgress Progress { get; } = new(peer.Self);
@@ -128,6 +131,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             return;
         }
 
+        _hasLeaderRead = true;
         var id = ++_lastReadId;
         var refusal = raft.ReadIndex(id, ReadMode.Lease, now);
         if (refusal == Refusal.None)
@@ -161,7 +165,11 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             }
 
             if (Math.Max(state.Index, read.MinAppliedIndex) > peer.AppliedIndex)
+            {
                 read.Timeline?.Enter(RequestStage.ApplyWait);
+                peer.Out.AwaitsApplication = true;
+            }
+
             if (read.MinAppliedIndex > Math.Max(state.Index, peer.AppliedIndex))
                 _waitingForMinIndex.Add(read);
             else if (state.Index <= peer.AppliedIndex)
@@ -179,6 +187,9 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         foreach (var read in reads)
             Fail(read, peer.NotLeader());
     }
+
+    /// <summary>Notes that committed entries were handed out to be applied.</summary>
+    public void OnHandedOut() => _hasLeaderRead = false;
 
     /// <summary>Releases the reads whose index is applied now.</summary>
     public void OnApplied(TimeSpan now)

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>
 /// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers them are always in
-/// the same batch. There are two open batches: one for entries that a client or peer waits for, and one in which followers' entries gather
+/// the same batch. There are two open batches: one for entries that a client or peer waits for, and one in which the others gather
 /// for longer. Not thread-safe; a write may wait for the disk.
 /// </summary>
 /// <param name="tell">Sends <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/> to the peer.</param>

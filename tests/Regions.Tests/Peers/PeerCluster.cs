@@ -238,6 +238,9 @@ internal sealed class PeerCluster
         /// <summary>If true, committed entries are handed out, but not applied.</summary>
         public bool HoldApply { get; set; }
 
+        /// <summary>If true, committed entries gather for ever, unless the peer says that something waits for them.</summary>
+        public bool AppliesOnlyIfAwaited { get; set; }
+
         /// <summary>If true, syncs do not finish. The requested syncs are in <see cref="HeldSyncs"/>.</summary>
         public bool HoldSyncs { get; set; }
 
@@ -284,6 +287,8 @@ internal sealed class PeerCluster
                 _persisting.Enqueue(advanced);
             if (output.Apply.Count > 0)
                 _held.Enqueue(output.Apply);
+            if (AppliesOnlyIfAwaited)
+                HoldApply = !output.AwaitsApplication;
             foreach (var read in output.Reads)
                 ((TestRead)read.Request).Serve(Memory);
             foreach (var decision in output.Decisions)

@@ -32,6 +32,7 @@ internal sealed class StoreCluster
             MaxApplyingBytes = world.Pick([1L, 600, 1 << 20]),
             MaxPendingReads = world.Pick([2, 1000]),
             PreVote = !world.Chance(0.1),
+            MaxDeferredBytes = world.Pick([0L, 400, 1 << 20, 1 << 20]),
         };
         var tick = Raft.TickInterval;
         Settings = new StoreSettings(
