@@ -335,7 +335,7 @@ public sealed partial class RaftNode
         {
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
-            // The next write would wait a tick for a silent follower.
+            // If a fast follower is silent, the leader stops deferring. Otherwise its next write would wait for a tick.
             if (!AllFollowers(static (_, peer) => peer.IsSpare || peer.RecentlyActive))
                 ForgetSpares();
             if (!IsMajorityActive())

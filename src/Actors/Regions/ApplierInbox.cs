@@ -4,8 +4,9 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// The way to one <see cref="Applier"/>. Waking the applier's thread costs more than applying an entry. So entries that nothing waits for
-/// stay here until the applier's timer fires, another message comes, or they are many. All messages keep their order. Thread-safe.
+/// Queues the messages for one <see cref="Applier"/>. Waking the applier's thread costs more than applying an entry. So entries that
+/// nothing waits for stay here until the applier's timer fires, any other message comes, or they reach <see cref="MaxWaitingBytes"/>.
+/// All messages keep their order. Thread-safe.
 /// </summary>
 internal sealed class ApplierInbox : ICanTell
 {

@@ -283,7 +283,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     void IPeerHost.Apply(IReadOnlyList<Entry> entries, bool isAwaited)
     {
-        // Other entries gather on purpose.
+        // Entries that nothing waits for are applied late on purpose, so their time is not measured.
         if (entries.Count > 0 && isAwaited && _shell.Peer is { IsLeader: true })
             _monitor.OnApplying(entries[^1].Index);
         _services.Queues.Applying.Enter(entries.Count);

@@ -21,7 +21,7 @@ public static class RaftCommandCodec
     }
 
     /// <summary>
-    /// Returns whether a command changes rows, unlike a split, for example. It doesn't decode the command, and may miss that it does.
+    /// Returns whether a command puts or deletes rows, without decoding it. Returns false if the header has 128 bytes or more.
     /// </summary>
     public static bool ChangesRows(ReadOnlySpan<byte> data)
     {

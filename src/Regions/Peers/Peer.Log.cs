@@ -59,7 +59,7 @@ internal sealed partial class Peer
     /// worth a command. Beyond a limit, entries that followers still need are compacted too, until half of the limit is left. The limit is
     /// higher for a follower that is catching up.
     /// </summary>
-    /// <param name="minEntries">If not null, a small log is compacted as well, provided that this removes more entries.</param>
+    /// <param name="minEntries">If not null, a small log is compacted as well, if that removes more than this many entries.</param>
     private void ProposeCompaction(ulong? minEntries)
     {
         // A replica that needs a snapshot could not get one.

@@ -281,7 +281,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         }
     }
 
-    /// <summary>Returns whether committed entries have to be applied at once. Others gather, and are applied together.</summary>
+    /// <summary>Returns whether committed entries have to be applied at once. If not, the applier batches them.</summary>
     private bool IsAwaited(IReadOnlyList<Entry> entries)
     {
         if (Reads.AwaitsApplication || (IsLeader && WritesAwaitApplication(entries)))

@@ -10,8 +10,8 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>
 /// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers them are always in
-/// the same batch. There are two open batches: one for entries that a client or peer waits for, and one in which the others gather
-/// for longer. Not thread-safe; a write may wait for the disk.
+/// the same batch. Two batches are open. Entries that a client or peer waits for go into the first, which is written at once. Entries that
+/// nothing waits for go into the second, which is written after the gather time. Not thread-safe; a write may wait for the disk.
 /// </summary>
 /// <param name="tell">Sends <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/> to the peer.</param>
 /// <param name="flushLater">

@@ -26,7 +26,7 @@ internal static class EtcdCommand
             Compare the speed with that of etcd
 
             Starts three nodes and three members of etcd in a temporary directory, and runs the same loads on them in turns. All rows take
-            about a quarter of an hour, and up to 5 GB of disk space. Nothing else should run on the machine.
+            about 20 minutes, and a few GB of disk space. Nothing else should run on the machine.
 
             Example: ./tkv bench etcd put put-1000 --json
             """) { works, etcd, rounds, seconds, warmup, chart, json };
