@@ -67,8 +67,7 @@ internal sealed class GroupConfig
     public bool IsVoter(ulong id) => Voters.Contains(id) || Outgoing.Contains(id);
 
     /// <summary>Returns the largest value that a quorum of the group has reached.</summary>
-    public ulong Reached<TState>(TState state, Func<TState, ulong, ulong> value) =>
-        Math.Min(Quorum.Reached(_counted, state, value), Quorum.Reached(_countedOutgoing, state, value));
+    public ulong Reached(Func<ulong, ulong> value) => Math.Min(Quorum.Reached(_counted, value), Quorum.Reached(_countedOutgoing, value));
 
     public VoteOutcome Count(Func<ulong, bool?> vote)
     {

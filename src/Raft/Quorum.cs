@@ -13,13 +13,13 @@ internal enum VoteOutcome
 internal static class Quorum
 {
     /// <summary>Returns the largest value that a majority has reached.</summary>
-    public static ulong Reached<TState>(ulong[] voters, TState state, Func<TState, ulong, ulong> value)
+    public static ulong Reached(IReadOnlyList<ulong> voters, Func<ulong, ulong> value)
     {
-        if (voters.Length == 0)
+        if (voters.Count == 0)
             return ulong.MaxValue;
-        Span<ulong> sorted = voters.Length <= 16 ? stackalloc ulong[voters.Length] : new ulong[voters.Length];
+        Span<ulong> sorted = voters.Count <= 16 ? stackalloc ulong[voters.Count] : new ulong[voters.Count];
         for (var i = 0; i < sorted.Length; i++)
-            sorted[i] = value(state, voters[i]);
+            sorted[i] = value(voters[i]);
         sorted.Sort();
         return sorted[(sorted.Length - 1) / 2];
     }

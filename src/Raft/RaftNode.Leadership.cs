@@ -336,7 +336,7 @@ public sealed partial class RaftNode
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
             // If a fast follower is silent, the leader stops deferring. Otherwise its next write would wait for a tick.
-            if (!AllFollowers(static (_, peer) => peer.IsSpare || peer.RecentlyActive))
+            if (!AllFollowers(peer => peer.IsSpare || peer.RecentlyActive))
                 ForgetSpares();
             if (!IsMajorityActive())
             {
@@ -363,7 +363,7 @@ public sealed partial class RaftNode
     /// renew the lease, and tell the followers what is committed.
     /// </summary>
     private int HeartbeatInterval =>
-        _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(static (node, peer) => node.NeedsNothing(peer))
+        _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(NeedsNothing)
             ? _config.QuietHeartbeatTicks
             : _config.HeartbeatTicks;
 
@@ -535,7 +535,7 @@ public sealed partial class RaftNode
 
     private void ConfirmRounds()
     {
-        var confirmed = _group.Reached(this, static (node, id) => id == node.Id ? node._round : node._progress[id].AckedRound);
+        var confirmed = _group.Reached(id => id == Id ? _round : _progress[id].AckedRound);
         while (_roundsSent.TryPeek(out var sent) && sent.Round <= confirmed)
         {
             _leaseFrom = sent.SentAt;
@@ -578,14 +578,14 @@ public sealed partial class RaftNode
     public bool IsQuiet =>
         IsLeader && IsSettled && HasCommittedInTerm && _transferee == 0 && !_group.IsJoint
         && _newReads.Count == 0 && _roundReads.Count == 0 && _readStates.Count == 0
-        && AllFollowers(static (node, peer) => (node.HasWholeLog(peer) && peer.SentCommit == node.LastIndex) || node.IsAbsent(peer));
+        && AllFollowers(peer => (HasWholeLog(peer) && peer.SentCommit == LastIndex) || IsAbsent(peer));
 
     /// <summary>Returns whether <paramref name="predicate"/> holds for all other members.</summary>
-    private bool AllFollowers(Func<RaftNode, Progress, bool> predicate)
+    private bool AllFollowers(Predicate<Progress> predicate)
     {
         for (var i = 0; i < _progress.Count; i++)
         {
-            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id && !predicate(this, peer))
+            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id && !predicate(peer))
                 return false;
         }
         return true;

@@ -350,8 +350,7 @@ public sealed partial class RaftNode
             index <= LastIndex,
             $"peer {peer.Id} acknowledged entry {index}, but the leader's last entry is {LastIndex} (term {Term}, {_config.Name}): "
                 + $"there may be two leaders");
-        var isSpare = index <= CommittedIndex
-            || index <= _group.Reached(this, static (node, id) => id == node.Id ? node.LastIndex : node._progress[id].Match);
+        var isSpare = index <= CommittedIndex || index <= _group.Reached(id => id == Id ? LastIndex : _progress[id].Match);
         if (!peer.Acknowledge(index))
             return;
         peer.IsSpare = isSpare;
@@ -365,7 +364,7 @@ public sealed partial class RaftNode
     /// </summary>
     private void TryCommit()
     {
-        var reached = _group.Reached(this, static (node, id) => id == node.Id ? node.DurableIndex : node._progress[id].Match);
+        var reached = _group.Reached(id => id == Id ? DurableIndex : _progress[id].Match);
         if (reached > CommittedIndex && _log.TermAt(reached) == Term)
             _log.CommitTo(reached);
     }

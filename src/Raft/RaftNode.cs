@@ -281,15 +281,15 @@ public sealed partial class RaftNode
         IReadOnlyList<Entry> entries = write ? _log.BeginWrite() : Array.Empty<Entry>();
         // If there is no write to wait for, the messages that still wait are about a log or a vote that no longer exists.
         if (_writing is null && !write)
-            TakeMessages(static (node, m) => node.DependsOnWrite(m));
+            _outbox.RemoveAll(DependsOnWrite);
         var ready = new Ready
         {
             Number = ++_readyNumber,
-            Messages = TakeMessages(static (node, m) => !node.DependsOnWrite(m)),
+            Messages = TakeMessages(m => !DependsOnWrite(m)),
             HardState = write ? new HardState { Term = Term, Vote = _vote, Commit = Math.Min(CommittedIndex, _log.WritingIndex) } : null,
             Entries = entries,
             Snapshot = write ? _log.PendingSnapshot : null,
-            MessagesAfterPersist = write ? TakeMessages(static (node, m) => node.IsCoveredByWrite(m)) : [],
+            MessagesAfterPersist = write ? TakeMessages(IsCoveredByWrite) : [],
             CommittedEntries = committed,
             ReadStates = Take(_readStates),
             DroppedReads = Take(_droppedReads),
@@ -369,24 +369,12 @@ public sealed partial class RaftNode
     private bool IsCoveredByWrite(Message message) =>
         message.MsgType != MessageType.MsgAppendResponse || message.Reject || message.Index <= _log.WritingIndex;
 
-    private Message[] TakeMessages(Func<RaftNode, Message, bool> which)
+    private Message[] TakeMessages(Predicate<Message> which)
     {
-        var count = 0;
-        foreach (var message in _outbox)
-            count += which(this, message) ? 1 : 0;
-        if (count == 0)
+        if (!_outbox.Exists(which))
             return [];
-        var taken = new Message[count];
-        var kept = 0;
-        for (var i = 0; i < _outbox.Count; i++)
-        {
-            if (which(this, _outbox[i]))
-                taken[i - kept] = _outbox[i];
-            else
-                _outbox[kept++] = _outbox[i];
-        }
-
-        _outbox.RemoveRange(kept, count);
+        Message[] taken = [.. _outbox.FindAll(which)];
+        _outbox.RemoveAll(which);
         return taken;
     }
 

@@ -16,13 +16,13 @@ public class QuorumTests
     public void Reached_index_is_the_highest_that_a_majority_has_acknowledged(ulong[] acknowledged, ulong expected)
     {
         var voters = Enumerable.Range(0, acknowledged.Length).Select(i => (ulong)i).ToArray();
-        Assert.Equal(expected, Quorum.Reached([.. voters], 0, (_, v) => acknowledged[v]));
+        Assert.Equal(expected, Quorum.Reached(voters, v => acknowledged[v]));
     }
 
     [Fact]
     public void The_empty_half_of_a_configuration_agrees_with_everything()
     {
-        Assert.Equal(ulong.MaxValue, Quorum.Reached([], 0, (_, _) => 0));
+        Assert.Equal(ulong.MaxValue, Quorum.Reached([], _ => 0));
         Assert.Equal(VoteOutcome.Won, Quorum.Count([], _ => false));
     }
 
@@ -34,7 +34,7 @@ public class QuorumTests
         if (voters.Length == 0)
             return true;
         var expected = values.Where(v => values.Count(w => w >= v) > values.Length / 2).Max();
-        return Quorum.Reached([.. voters], 0, (_, v) => values[v]) == expected;
+        return Quorum.Reached(voters, v => values[v]) == expected;
     }));
 
     [Fact]
@@ -61,8 +61,7 @@ public class QuorumTests
             var halves = new[] { Quorum.Count(config.Voters, Vote), Quorum.Count(config.Outgoing, Vote) };
             var outcome = halves.Contains(VoteOutcome.Lost) ? VoteOutcome.Lost
                 : halves.Contains(VoteOutcome.Pending) ? VoteOutcome.Pending : VoteOutcome.Won;
-            return config.Reached(0, (_, v) => Value(v))
-                    == new[] { config.Voters, config.Outgoing }.Min(half => Quorum.Reached(half, 0, (_, v) => Value(v)))
+            return config.Reached(Value) == Math.Min(Quorum.Reached(config.Voters, Value), Quorum.Reached(config.Outgoing, Value))
                 && config.Count(Vote) == outcome;
         }));
 }
