@@ -50,7 +50,8 @@ internal static partial class BenchCommand
             var load = new TxnLoad(client, writes, pessimistic, increment, parsed.GetValue(_apart));
             var before = increment ? await load.SumAsync(cancellation) : 0;
             var name = $"{(pessimistic ? "pessimistic " : "")}txn ({writes} keys{(increment ? ", incremented" : "")})";
-            return await Run(parsed, cancellation, name, null, (_, _, _) => LoadGenerator.Only(load.RunAsync), after: async result =>
+            var options = Load(parsed, name);
+            return await Run(parsed, cancellation, options, null, (_, _, _) => LoadGenerator.Only(load.RunAsync), after: async result =>
             {
                 if (increment)
                     result.Increments = new Increments(
@@ -68,14 +69,15 @@ internal static partial class BenchCommand
         // Taken at the first read, when all keys are stored.
         var snapshot = new Lazy<Task<ISnapshot>>(() => client.SnapshotAsync(cancellation));
         return await Run(
-            parsed, cancellation, "get from a snapshot", (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
+            parsed, cancellation, Load(parsed, "get from a snapshot"),
+            (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
             (_, _, _) => LoadGenerator.Only(async (key, _, c) => await (await snapshot.Value).GetAsync(key, c)));
     }
 
     private static Command Scan()
     {
         var command = new Command(
-            Scans,
+            "scan",
             "Scan all transactional keys in order, each scan at a new timestamp; the keys are stored first if any is missing\n\n"
                 + "Example: ./tkv bench scan --clients 1 --keys 1000000");
         command.SetAction(async (parsed, cancellation) =>
@@ -84,7 +86,8 @@ internal static partial class BenchCommand
             var client = tikv.Transactions;
             var load = new ScanLoad(client, parsed.GetValue(_keyCount));
             return await Run(
-                parsed, cancellation, Scans, (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
+                parsed, cancellation, Load(parsed, "scan") with { Batch = parsed.GetValue(_keyCount) },
+                (_, options, progress, c) => load.PrefillAsync(options.ValueBytes, progress, c),
                 (_, _, _) => LoadGenerator.Only(load.RunAsync));
         });
         return command;

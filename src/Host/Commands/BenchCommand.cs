@@ -11,9 +11,6 @@ namespace TiKvActors.Host.Commands;
 /// </summary>
 internal static partial class BenchCommand
 {
-    private const string Timestamps = "tso";
-    private const string Scans = "scan";
-    private const string YcsbName = "ycsb";
     private const int MaxValueBytes = (8 << 20) - 64;
 
     private static readonly CommonOptions _common = new();
@@ -48,18 +45,19 @@ internal static partial class BenchCommand
     {
         var put = new Command(
             "put", "Store random values under random keys\n\nExample: ./tkv bench put --clients 256 --seconds 30");
-        put.SetAction((parsed, cancellation) => Run(parsed, cancellation, "put", prefill: null,
+        put.SetAction((parsed, cancellation) => Run(parsed, cancellation, Load(parsed, "put"), prefill: null,
             (client, _, _) => LoadGenerator.Only((key, value, c) => client.PutAsync(key, value, null, c))));
         var get = new Command(
             "get", "Read random keys, after storing all of them\n\nExample: ./tkv bench get --clients 64 --seconds 30");
         get.SetAction((parsed, cancellation) => parsed.GetValue(_snapshot)
             ? GetFromSnapshot(parsed, cancellation)
-            : Run(parsed, cancellation, "get",
+            : Run(parsed, cancellation, Load(parsed, "get"),
                 (client, options, progress, c) => RawPrefill.RunAsync(client, options, LoadGenerator.Key, progress, c),
                 (client, _, _) => LoadGenerator.Only((key, _, c) => client.GetAsync(key, c))));
         get.Add(_snapshot);
-        var tso = new Command(Timestamps, "Request timestamps from PD\n\nExample: ./tkv bench tso --clients 64 --seconds 30");
-        tso.SetAction((parsed, cancellation) => Run(parsed, cancellation, Timestamps, prefill: null,
+        var tso = new Command("tso", "Request timestamps from PD\n\nExample: ./tkv bench tso --clients 64 --seconds 30");
+        tso.SetAction((parsed, cancellation) => Run(
+            parsed, cancellation, Load(parsed, "tso") with { Keys = 0, ValueBytes = 0, Batch = parsed.GetValue(_batch) }, prefill: null,
             (_, admin, options) => LoadGenerator.Only((_, _, c) => admin.GetTimestampsAsync(options.Batch, c))));
         tso.Add(_batch);
         var (txn, scan, ycsb) = (Txn(), Scan(), Ycsb());
@@ -98,7 +96,7 @@ internal static partial class BenchCommand
             if (result.Tokens[0].Value is not [(>= 'a' and <= 'f') or (>= 'A' and <= 'F')])
                 result.AddError($"'{result.Tokens[0].Value}' is not a workload of YCSB: give a letter from a to f");
         });
-        var command = new Command(YcsbName, """
+        var command = new Command("ycsb", """
             Run a core workload of YCSB on raw keys, after storing all records
 
             a: 50% reads, 50% updates
@@ -114,42 +112,35 @@ internal static partial class BenchCommand
         {
             var letter = char.ToUpperInvariant(parsed.GetRequiredValue(workload)[0]);
             return Run(
-                parsed, cancellation, $"YCSB {letter}",
+                parsed, cancellation, Load(parsed, $"YCSB {letter}") with { ValueBytes = parsed.GetValue(_recordBytes), IsZipfian = true },
                 (client, options, progress, c) => RawPrefill.RunAsync(client, options, YcsbLoad.Key, progress, c),
                 (client, _, options) => new YcsbLoad(client, options).MixOf(letter));
         });
         return command;
     }
 
+    private static LoadOptions Load(ParseResult parsed, string workload) => new()
+    {
+        Workload = workload,
+        Clients = parsed.GetValue(_clients),
+        Duration = TimeSpan.FromSeconds(parsed.GetValue(_seconds)),
+        Warmup = TimeSpan.FromSeconds(parsed.GetValue(_warmup)),
+        Keys = parsed.GetValue(_keyCount),
+        ValueBytes = parsed.GetValue(_valueBytes),
+        Rate = parsed.GetValue(_rate) is > 0 and var rate ? rate : null,
+        IsZipfian = parsed.GetValue(_zipf),
+    };
+
     /// <param name="prefill">Stores the keys that the load reads, and reports how many it has stored so far.</param>
     /// <param name="after">Completes the result after the load.</param>
     private static Task<int> Run(
-        ParseResult parsed, CancellationToken cancellation, string workload,
+        ParseResult parsed, CancellationToken cancellation, LoadOptions options,
         Func<IRawClient, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
         Func<IRawClient, AdminApi, LoadOptions, LoadGenerator.Kind[]> mix, Func<LoadResult, Task>? after = null) =>
         _common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {
             var (client, admin) = (tikv.Raw, tikv.Admin);
-            var isYcsb = parsed.CommandResult.Command.Name == YcsbName;
             var histogram = ResultFile.Of(parsed, _histogram);
-            var options = new LoadOptions
-            {
-                Workload = workload,
-                Clients = parsed.GetValue(_clients),
-                Duration = TimeSpan.FromSeconds(parsed.GetValue(_seconds)),
-                Warmup = TimeSpan.FromSeconds(parsed.GetValue(_warmup)),
-                // A load that takes timestamps has no keys and no values.
-                Keys = workload == Timestamps ? 0 : parsed.GetValue(_keyCount),
-                ValueBytes = workload == Timestamps ? 0 : parsed.GetValue(isYcsb ? _recordBytes : _valueBytes),
-                Rate = parsed.GetValue(_rate) is > 0 and var rate ? rate : null,
-                IsZipfian = isYcsb || parsed.GetValue(_zipf),
-                Batch = workload switch
-                {
-                    Timestamps => parsed.GetValue(_batch),
-                    Scans => parsed.GetValue(_keyCount),
-                    _ => 1,
-                },
-            };
             if (prefill is not null)
             {
                 var line = new ProgressLine(parsed.InvocationConfiguration.Error, "prefill", null, !Console.IsErrorRedirected);
@@ -158,7 +149,7 @@ internal static partial class BenchCommand
             }
 
             var before = await ServerCost.ReadAsync(admin, cancellation);
-            var progress = new ProgressLine(parsed.InvocationConfiguration.Error, workload, null, !Console.IsErrorRedirected);
+            var progress = new ProgressLine(parsed.InvocationConfiguration.Error, options.Workload, null, !Console.IsErrorRedirected);
             var result = await LoadGenerator.RunAsync(
                 options, mix(client, admin, options),
                 finished => progress.Report(finished * options.Batch, finished * options.Batch * options.ValueBytes), cancellation);
