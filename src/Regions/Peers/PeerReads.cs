@@ -167,7 +167,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             if (Math.Max(state.Index, read.MinAppliedIndex) > peer.AppliedIndex)
             {
                 read.Timeline?.Enter(RequestStage.ApplyWait);
-                peer.Out.AwaitsApplication = true;
+                // If other reads wait, the applier has been told already.
+                peer.Out.AwaitsApplication |= _waitingForApply.Count == 0;
             }
 
             if (read.MinAppliedIndex > Math.Max(state.Index, peer.AppliedIndex))
