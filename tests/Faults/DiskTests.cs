@@ -78,9 +78,11 @@ public sealed class DiskTests
     [Trait("Tier", "Full")]
     public async Task Deleting_keys_frees_a_full_disk_without_a_restart()
     {
-        using var disk = new Tmpfs("1g");
+        // The three stores share the disk, and RocksDB compacts in all of them at the same time. So each needs its own 256 MiB.
+        using var disk = new Tmpfs("1536m");
         using var folder = new TemporaryDirectory();
-        File.WriteAllText(folder.File("disk.conf"), "akka.loglevel = INFO\ntikv.disk { check-interval = 100ms, reclaim-interval = 2s }");
+        File.WriteAllText(
+            folder.File("disk.conf"), "akka.loglevel = INFO\ntikv.disk { reserve = 768 MiB, check-interval = 100ms, reclaim-interval = 2s }");
         await using var playground = await PlaygroundProcess.StartAsync(
             $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"", PlaygroundProcess.FreePortOffset(), null);
         await using var tikv = await TikvClient.ConnectAsync(
@@ -100,7 +102,7 @@ public sealed class DiskTests
         foreach (var store in await tikv.Admin.ListStoresAsync())
             Assert.InRange((await tikv.Admin.CompactStoreAsync(store.Id)).BytesAfter, 2ul * (ulong)value.Length, 4ul << 20);
         Assert.Equal(value, await tikv.Raw.GetAsync(Key(0)));
-        Assert.Equal(0, Count(playground, SteppedDown, ""));
+        Assert.True(Count(playground, SteppedDown, "") == 0, $"a store ran out of space:\n{playground.Output}");
         Assert.Equal(0, await playground.TerminateAsync());
     }
 
