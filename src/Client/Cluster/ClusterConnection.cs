@@ -55,6 +55,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public TimestampClient Timestamps { get; }
 
+    public ICallerQueue Callers => _transport.Callers;
+
     private ClusterParts Cluster => _parts
         ?? throw new InvalidOperationException("this client has not connected yet: create it with TikvClient.ConnectAsync");
 

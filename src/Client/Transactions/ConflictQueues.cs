@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Client.Transport;
 
 namespace TiKvActors.Client.Transactions;
 
@@ -6,9 +7,10 @@ namespace TiKvActors.Client.Transactions;
 /// Queues the transactions of this client that have lost a conflict over a key. They run one after the other, so each of them commits at
 /// its second attempt. If they all ran at once, they would conflict again and again. Thread-safe.
 /// </summary>
-internal sealed class ConflictQueues
+internal sealed class ConflictQueues(ICallerQueue callers, TimeProvider time)
 {
-    private readonly Dictionary<ByteString, Queue> _byKey = [];
+    /// <summary>The waiting callers, for each key whose turn some caller has.</summary>
+    private readonly Dictionary<ByteString, Queue<TaskCompletionSource>> _byKey = [];
 
     /// <returns>The first of the keys that has a queue; null if there is none.</returns>
     public ByteString? Find(IEnumerable<ByteString> keys)
@@ -21,51 +23,45 @@ internal sealed class ConflictQueues
     /// <returns>The caller's turn. Disposing of it lets the next transaction run. Null if the turn did not come in time.</returns>
     public async Task<Turn?> EnterAsync(ByteString key, TimeSpan patience, CancellationToken cancellation)
     {
-        Queue? queue;
+        var waiter = new TaskCompletionSource();
         lock (_byKey)
         {
-            if (!_byKey.TryGetValue(key, out queue))
-                _byKey.Add(key, queue = new Queue());
-            queue.Users++;
+            if (_byKey.TryAdd(key, []))
+                return new Turn(this, key);
+            _byKey[key].Enqueue(waiter);
         }
 
-        var isIn = false;
-        try
-        {
-            isIn = await queue.Gate.WaitAsync(patience, cancellation).ConfigureAwait(false);
-            return isIn ? new Turn(this, key, queue.Gate) : null;
-        }
-        finally
-        {
-            if (!isIn)
-                Leave(key);
-        }
+        await waiter.Task.WaitAsync(patience > TimeSpan.Zero ? patience : TimeSpan.Zero, time, cancellation)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!waiter.TrySetCanceled(CancellationToken.None))
+            return new Turn(this, key);
+        cancellation.ThrowIfCancellationRequested();
+        return null;
     }
 
-    private void Leave(ByteString key)
+    private void PassOn(ByteString key)
     {
+        TaskCompletionSource? next;
         lock (_byKey)
         {
-            if (--_byKey[key].Users == 0)
+            if (!_byKey[key].TryDequeue(out next))
+            {
                 _byKey.Remove(key);
+                return;
+            }
         }
+
+        callers.AddCaller(() =>
+        {
+            if (!next.TrySetResult())
+                PassOn(key);
+        });
     }
 
-    public sealed class Turn(ConflictQueues queues, ByteString key, SemaphoreSlim gate) : IDisposable
+    public sealed class Turn(ConflictQueues queues, ByteString key) : IDisposable
     {
         public ByteString Key => key;
 
-        public void Dispose()
-        {
-            gate.Release();
-            queues.Leave(key);
-        }
-    }
-
-    private sealed class Queue
-    {
-        public SemaphoreSlim Gate { get; } = new(1, 1);
-
-        public int Users { get; set; }
+        public void Dispose() => queues.PassOn(key);
     }
 }

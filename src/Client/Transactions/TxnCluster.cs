@@ -18,6 +18,7 @@ internal sealed class TxnCluster
     public TxnCluster(ClusterConnection connection)
     {
         _connection = connection;
+        Conflicts = new ConflictQueues(connection.Callers, connection.Environment.Time);
         Locks = new LockResolver(this);
         SafePoints = new SafePointKeeper(connection.Pd, connection.Timestamps, connection.Environment, Closing);
     }
@@ -32,7 +33,7 @@ internal sealed class TxnCluster
 
     public SafePointKeeper SafePoints { get; }
 
-    public ConflictQueues Conflicts { get; } = new();
+    public ConflictQueues Conflicts { get; }
 
     public BackgroundWork Background { get; } = new();
 
