@@ -82,6 +82,15 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// </exception>
     Task CommitAsync(CancellationToken cancellationToken = default);
 
+    /// <summary>
+    /// Commits the transaction only if its commit timestamp is below a deadline. So a snapshot at the deadline has the transaction's
+    /// writes, or no snapshot ever will. That holds however long this process pauses, or its requests are delayed.
+    /// </summary>
+    /// <param name="deadline">A timestamp in PD's format: Unix time in milliseconds, shifted left by 18 bits.</param>
+    /// <exception cref="CommitTooLateException">The deadline has passed; nothing was written.</exception>
+    /// <inheritdoc cref="CommitAsync"/>
+    Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default);
+
     /// <summary>Rolls the transaction back, unless it has ended. Its locks are released in the background.</summary>
     void RollBack();
 

@@ -73,6 +73,14 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
         string connectionString, TikvClientOptions? options = null, CancellationToken cancellationToken = default) =>
         OpenAsync(() => new TikvClient(connectionString, options), cancellationToken);
 
+    /// <summary>Returns the API mode of the cluster. Connects if necessary.</summary>
+    /// <inheritdoc cref="ConnectAsync" path="/exception"/>
+    public async Task<TikvApiVersion> GetApiVersionAsync(CancellationToken cancellationToken = default)
+    {
+        await Cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
+        return (TikvApiVersion)Cluster.Keys.ApiVersion;
+    }
+
     /// <summary>
     /// Closes the client. Releases the locks of open transactions, and waits until those of committed transactions are removed. Then ends
     /// all calls that are still running. Their writes may or may not have happened. May be called again.

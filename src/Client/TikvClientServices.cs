@@ -66,6 +66,14 @@ public static class TikvClientServices
         TikvClient Resolve(IServiceProvider provider) => provider.GetRequiredKeyedService<TikvClient>(serviceKey);
     }
 
+    /// <summary>Returns the client for a service that needs one.</summary>
+    /// <param name="name">The service key; null for the client without a key.</param>
+    /// <exception cref="InvalidOperationException">The application has not added that client.</exception>
+    internal static ITikvClient GetTikvClient(this IServiceProvider services, string? name) =>
+        services.GetKeyedService<ITikvClient>(name) ?? throw new InvalidOperationException(name is null
+            ? "the application's services have no client: call AddTikvClient or AddTiKvActors (WithTikv can't add services)"
+            : $"the application's services have no client named \"{name}\": call AddKeyedTikvClient");
+
     private static IServiceCollection Add(
         this IServiceCollection services, string? name, Action<TikvClientOptions> read, Action<TikvClientOptions>? configure)
     {

@@ -1,7 +1,15 @@
 namespace TiKvActors.Client;
 
 /// <summary>The base class of the client's errors. Each message says which call failed, and what to do about it.</summary>
-public abstract class TikvException(string message, Exception? inner = null) : Exception(message, inner);
+public abstract class TikvException(string message, Exception? inner = null) : Exception(message, inner)
+{
+    /// <summary>
+    /// True if the same call may succeed later: the cluster was unavailable or busy, or transactions were in conflict. This includes
+    /// <see cref="UndeterminedException"/>, after which only an idempotent call is safe to repeat.
+    /// </summary>
+    public bool IsTransient =>
+        this is ConnectionFailedException or DeadlineExceededException or TxnRetryableException or UndeterminedException;
+}
 
 /// <summary>The arguments are invalid; nothing was sent. The message names the argument and its limit.</summary>
 public sealed class InvalidRequestException(string message) : TikvException(message);

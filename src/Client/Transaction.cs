@@ -60,7 +60,9 @@ internal sealed partial class Transaction : ITransaction
                 $"key {KeyText.Brief(key.Span)} already exists: use put to overwrite it, or insert another key", key.ToArray());
     }
 
-    public Task CommitAsync(CancellationToken cancellationToken = default) =>
+    public Task CommitAsync(CancellationToken cancellationToken = default) => CommitBeforeAsync(ulong.MaxValue, cancellationToken);
+
+    public Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync("txn.commit", async () =>
         {
             ThrowIfEnded();
@@ -78,7 +80,7 @@ internal sealed partial class Transaction : ITransaction
                 var call = _cluster.Start(new Operation("starting a commit"), CallKind.Read, cancellationToken);
                 var startTs = await _snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
                 using var locks = _locks;
-                var committer = new Committer(_cluster, startTs, isNew ? startTs + 1 : 0, keys, Primary!, locks);
+                var committer = new Committer(_cluster, startTs, isNew ? startTs + 1 : 0, keys, Primary!, locks) { Deadline = deadline };
                 CommitTimestamp = await committer.RunAsync(cancellationToken).ConfigureAwait(false);
             }
             catch (Exception e) when (e is UndeterminedException or OperationCanceledException { InnerException: UndeterminedException })

@@ -40,6 +40,9 @@ public sealed record LockWait(ulong Transaction, ulong WaitsFor, byte[] Key);
 /// <summary>Another client rolled the transaction back, because its locks had expired.</summary>
 public sealed class TxnAbortedException(string message) : TxnRetryableException(message);
 
+/// <summary>The transaction has missed the deadline of <see cref="ITransaction.CommitBeforeAsync"/>.</summary>
+public sealed class CommitTooLateException(string message) : TxnRetryableException(message);
+
 /// <summary>
 /// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was written. Begin again
 /// with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a barrier

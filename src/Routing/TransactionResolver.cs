@@ -35,9 +35,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
 {
     /// <summary>
     /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all of its locks are resolved,
-    /// and not only those that were found.
+    /// and not only those that were found. That takes a scan of the region's locks, which passes all that were recently removed.
     /// </summary>
-    private const ulong LargeTransaction = 16;
+    private const ulong LargeTransaction = 512;
 
     /// <summary>
     /// The number of transactions that are checked at the same time. Each check costs a write to the log, and stores combine the writes of
@@ -53,6 +53,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         foreach (var some in transactions.Chunk(TransactionsAtATime))
             await Task.WhenAll(some.Select(resolve)).ConfigureAwait(false);
     }
+
+    /// <summary>Remembers a commit of this client, whose next transaction may meet its locks before they are gone.</summary>
+    public void NoteOwnCommit(ulong startTs, ulong commitTs) => _decided.Add(startTs, TxnStatus.Committed(commitTs) with { IsOwn = true });
 
     /// <summary>Removes the locks of decided transactions.</summary>
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back.</param>

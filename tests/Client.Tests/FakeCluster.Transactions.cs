@@ -139,8 +139,8 @@ internal sealed partial class FakeCluster
         var errors = r.Mutations.Select((m, i) => Check(r, m, i)).OfType<KeyError>().ToList();
         if (errors.Count > 0)
             return new PrewriteResponse { Errors = { errors } };
-        var isShort = (r.TryOnePc || r.UseAsyncCommit) && !TwoPhasesOnly;
         var commitTs = new[] { _maxTs + 1, r.StartVersion + 1, r.ForUpdateTs + 1, r.MinCommitTs }.Max();
+        var isShort = (r.TryOnePc || r.UseAsyncCommit) && !TwoPhasesOnly && (r.MaxCommitTs == 0 || commitTs <= r.MaxCommitTs);
         foreach (var mutation in r.Mutations.Where(m => m.Op != Op.CheckNotExists))
         {
             _locks[mutation.Key] = new Held(

@@ -77,6 +77,9 @@ internal sealed partial class FakeCluster : ITransport
     /// </summary>
     public TimeProvider? Time { get; set; }
 
+    /// <summary>How far PD's clock is ahead of <see cref="Time"/>.</summary>
+    public TimeSpan PdClockOffset { get; set; }
+
     /// <summary>The highest timestamp at which replicas answer stale gets.</summary>
     public ulong SafeTs { get; set; }
 
@@ -228,7 +231,8 @@ internal sealed partial class FakeCluster : ITransport
             case GetRegionRequest r:
                 return found(holding(r.RegionKey));
             case TsoRequest r:
-                _lastTimestamp = Math.Max(_lastTimestamp, (Time?.GetUtcNow().ToUnixTimeMilliseconds() ?? 0) << 18) + r.Count;
+                var now = Time?.GetUtcNow() + PdClockOffset;
+                _lastTimestamp = Math.Max(_lastTimestamp, (now?.ToUnixTimeMilliseconds() ?? 0) << 18) + r.Count;
                 var highest = new Timestamp { Physical = _lastTimestamp >> 18, Logical = _lastTimestamp & 0x3FFFF };
                 return new TsoResponse { Header = header, Count = r.Count, Timestamp = highest };
             case GetGCStateRequest:

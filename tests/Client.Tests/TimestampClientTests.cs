@@ -142,7 +142,7 @@ public class TimestampClientTests
         Assert.False(second.IsCompleted);
         await PassUntilAsync(() => second.IsCompleted);
         Assert.Equal(TimeSpan.FromSeconds(10), _time.GetElapsedTime(middle));
-        await Assert.ThrowsAsync<DeadlineExceededException>(() => second);
+        Assert.Matches("within 10 s.*away", (await Assert.ThrowsAsync<DeadlineExceededException>(() => second)).Message);
         _cluster.OnPd = null;
         Assert.Equal(First, await admin.GetTimestampAsync());
     }

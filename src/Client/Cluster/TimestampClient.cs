@@ -48,15 +48,18 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     /// <summary>Sends requests as long as callers are waiting. An exception is passed to the callers of the request that failed.</summary>
     private async Task ServeAsync()
     {
+        // Later requests have only the rest of their callers' time, perhaps none. So the first timeout explains an outage best.
+        Exception? outage = null;
         while (TakeBatch() is { } batch)
         {
             try
             {
                 await AskAsync(batch).ConfigureAwait(false);
+                outage = null;
             }
             catch (Exception e) when (e is DeadlineExceededException or ClusterNotReadyException)
             {
-                GiveUp(batch, e);
+                GiveUp(batch, outage ??= e);
             }
             catch (Exception e)
             {

@@ -75,6 +75,9 @@ internal sealed class Committer
         _fitsAsyncCommit = _locked.Count == keys.Count && keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
     }
 
+    /// <summary>The commit timestamp must be below this one.</summary>
+    public required ulong Deadline { get; init; }
+
     private bool IsPrimary(ShareItem item) => item.RequestKey == _primary;
 
     private bool IsLarge => _bytes > _cluster.Options.MaxBatchBytes || _items.Count > _cluster.Options.MaxBatchRequests;
@@ -91,8 +94,9 @@ internal sealed class Committer
             // The stores choose the commit timestamp. It must be above every commit that this transaction may have seen.
             if (_fitsAsyncCommit && _minCommitTs == 0)
                 _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
+            ThrowIfLate(_minCommitTs);
             if (_fitsAsyncCommit)
-                _maxCommitTs = _minCommitTs + _maxCommitTsLead;
+                _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, Deadline - 1);
             // Write the primary lock first. A client that finds another lock of this transaction looks for the primary lock. If there is
             // none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
@@ -204,6 +208,7 @@ internal sealed class Committer
                 // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot be committed at
                 // an earlier one.
                 var commitTs = Math.Max(await _cluster.TimestampAsync(call).ConfigureAwait(false), _minCommitTs);
+                ThrowIfLate(commitTs);
                 var response = await _cluster.Router.SendAsync<CommitResponse>(call, _primary, () => new CommitRequest
                 {
                     Keys = { _primary },
@@ -225,9 +230,16 @@ internal sealed class Committer
         }
     }
 
+    private void ThrowIfLate(ulong commitTs)
+    {
+        if (commitTs >= Deadline)
+            throw new CommitTooLateException($"the transaction had to commit before timestamp {Deadline}, but PD has reached {commitTs}");
+    }
+
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
     private ulong CommitLocksInBackground(ulong commitTs, IEnumerable<ByteString> locked)
     {
+        _cluster.Locks.NoteOwnCommit(_startTs, commitTs);
         var keys = ShareItem.Of(locked);
         if (keys.Count > 0)
             _cluster.Background.Run(() => _cluster.SendAllAsync(

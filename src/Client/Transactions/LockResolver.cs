@@ -36,13 +36,16 @@ internal sealed class LockResolver
             }
 
             passed.Add(ofOne.Key, status, readTs);
-            if (status.IsDecided)
+            if (status is { IsDecided: true, IsOwn: false })
                 ResolveInBackground([.. ofOne], status);
         }).ConfigureAwait(false);
         NoteLock(call, inTheWay ?? locks[0]);
         if (inTheWay is not null)
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
     }
+
+    /// <inheritdoc cref="TransactionResolver.NoteOwnCommit"/>
+    public void NoteOwnCommit(ulong startTs, ulong commitTs) => _transactions.NoteOwnCommit(startTs, commitTs);
 
     /// <summary>Handles the locks that a write has found: removes the locks of decided transactions.</summary>
     /// <returns>A lock that could not be removed; null if there is none.</returns>

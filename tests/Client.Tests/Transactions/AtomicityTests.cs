@@ -237,6 +237,22 @@ public class AtomicityTests
     }
 
     [Fact]
+    public async Task Reader_passes_the_locks_of_its_own_client_without_asking_about_them()
+    {
+        var client = (await _cluster.ConnectAsync()).Transactions;
+        _cluster.SplitTxn("own2");
+        _cluster.OnKv = (_, request, _, _) => request is CommitRequest ? Never : _served;
+        await client.RunAsync(async transaction =>
+        {
+            await transaction.PutAsync("own1".B(), "new".B());
+            await transaction.PutAsync("own3".B(), "new".B());
+        });
+        var snapshot = await client.SnapshotAsync();
+        Assert.Equal("new", _time.Run(() => snapshot.GetAsync("own3".B())).S());
+        Assert.DoesNotContain(_cluster.KvRequests, r => r.Request is CheckTxnStatusRequest or ResolveLockRequest);
+    }
+
+    [Fact]
     public async Task Reader_does_not_wait_for_a_large_transaction()
     {
         var transaction = await (await _cluster.ConnectAsync()).Transactions.BeginAsync();
