@@ -4,6 +4,7 @@ using Akka.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using TiKvActors.Client;
+using TiKvActors.PluginClient;
 
 namespace TiKvActors.Hosting;
 
@@ -81,6 +82,7 @@ public static class TikvAkkaExtensions
 
     private static AkkaConfigurationBuilder WithNode(this AkkaConfigurationBuilder builder, AttachedNode.Recipe recipe) => builder
         .AddSetup(recipe)
+        .AddSetup(new TikvClientSetup(system => system.GetTikv().Client))
         .WithActors((system, _) => system.GetTikv().StartAsync())
         .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) => NodeHealthCheck.CheckAsync(system.GetTikv(), token))
         .WithHealthCheck(

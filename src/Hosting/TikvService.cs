@@ -7,6 +7,7 @@ using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
 using TiKvActors.Grpc;
 using TiKvActors.Grpc.Web;
+using TiKvActors.PluginClient;
 
 namespace TiKvActors.Hosting;
 
@@ -134,8 +135,8 @@ public sealed class TikvService
         try
         {
             return await (_startHost?.Invoke() ?? TikvHost.StartAsync(
-                _config, [.. _options.Setups, new NodeLogger.Target(_loggers), NodeLogger.GuardFor(_log)], StartActorsAsync))
-                .ConfigureAwait(false);
+                _config, [new TikvClientSetup(_ => Client), .. _options.Setups, new NodeLogger.Target(_loggers), NodeLogger.GuardFor(_log)],
+                StartActorsAsync)).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {

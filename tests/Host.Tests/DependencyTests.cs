@@ -7,7 +7,8 @@ namespace TiKvActors.Host.Tests;
 public class DependencyTests
 {
     // Applications use these namespaces, so a folder below may use the public types in them.
-    private static readonly string[] _publicNamespaces = ["TiKvActors.Client", "TiKvActors.Hosting", "TiKvActors.Backup"];
+    private static readonly string[] _publicNamespaces =
+        ["TiKvActors.Client", "TiKvActors.Hosting", "TiKvActors.Backup", "TiKvActors.Persistence"];
 
     public static TheoryData<string> Projects => [.. Directory.GetFiles(AppContext.BaseDirectory, "TiKvActors.*.dll")
         .Select(f => Path.GetFileNameWithoutExtension(f)).Append("tkv")];
@@ -50,7 +51,17 @@ public class DependencyTests
         "TiKvActors.Hosting",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
         "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding",
-        "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection", "TiKvActors.Backup")]
+        "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection", "TiKvActors.Backup", "TiKvActors.PluginClient")]
+    [InlineData("TiKvActors.Caching", "TiKvActors.Client", "TiKvActors.Protocol")]
+    [InlineData("TiKvActors.Locks", "TiKvActors.Client", "TiKvActors.Protocol", "DistributedLock.Core")]
+    [InlineData("TiKvActors.PluginClient", "TiKvActors.Client", "Akka", "Akka.DependencyInjection")]
+    [InlineData(
+        "TiKvActors.Coordination",
+        "TiKvActors.Client", "TiKvActors.Locks", "TiKvActors.PluginClient", "Akka", "Akka.Coordination", "Akka.Hosting")]
+    [InlineData(
+        "TiKvActors.Persistence",
+        "TiKvActors.Client", "TiKvActors.PluginClient", "TiKvActors.Protocol", "Google.Protobuf", "Akka", "Akka.Hosting",
+        "Akka.Persistence", "Akka.Persistence.Hosting", "Akka.Persistence.Query", "Akka.Streams")]
     [InlineData(
         "TiKvActors.WebConsole",
         "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Monitoring", "TiKvActors.Protocol", "Google.Protobuf")]

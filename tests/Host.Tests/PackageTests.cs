@@ -13,7 +13,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public void Every_package_has_a_licence_a_readme_an_icon_symbols_and_its_commit()
     {
-        string[] named = ["Client", "Client.Admin", "Backup", "ActorProtocol", "Hosting", "Tool"];
+        string[] named =
+            ["Client", "Client.Admin", "Backup", "ActorProtocol", "Hosting", "Tool", "Persistence", "Locks", "Coordination", "Caching"];
         var packages = Directory.GetFiles(feed.Packages, "*.nupkg");
         Assert.Empty(named.Select(name => $"TiKvActors.{name}.{Feed.Version}.nupkg").Except(packages.Select(Path.GetFileName)));
         Assert.All(packages, package =>

@@ -14,6 +14,7 @@ public class ReadmeTests(SharedPlayground cluster)
     [InlineData("docs/start/getting-started.md", "ReadmeExample.cs", "using TiKvActors.Client;\n\n")]
     [InlineData("docs/start/dotnet.md", "TutorialExample.cs", "")]
     [InlineData("README.md", "ReadmeTransaction.cs", "")]
+    [InlineData("README.md", "../Plugins.Tests/ReadmeTests.cs", "")]
     [InlineData("docs/concepts/transactions.md", "ReadmeActor.cs", "")]
     public void Page_shows_the_example_that_is_compiled(string page, string file, string before)
     {

@@ -21,6 +21,7 @@ internal static class AkkaSettingsCheck
     {
         CheckSerializer(system);
         CheckEventAdapters(system.Settings.Config);
+        CheckLeases(system.Settings.Config);
         if (system.Settings.Config.GetByteSize(FrameSize, null) is { } frame && frame < settings.Peer.Raft.MaxEntryBytes)
         {
             throw new ConfigurationException(
@@ -38,6 +39,24 @@ internal static class AkkaSettingsCheck
             throw new ConfigurationException(
                 $"akka.actor.serialization-bindings gives the node's own messages to {serializer.GetType().FullName}. "
                     + "Bind the application's classes themselves, not Google.Protobuf.IMessage");
+        }
+    }
+
+    private static void CheckLeases(Config config)
+    {
+        string[] settings = ["singleton.use-lease", "sharding.use-lease", "split-brain-resolver.lease-majority.lease-implementation"];
+        foreach (var setting in settings)
+        {
+            var lease = config.GetString($"akka.cluster.{setting}", "");
+            if (string.IsNullOrEmpty(lease))
+                continue;
+            if (lease == "akka.coordination.lease.tikv"
+                || config.GetString($"{lease}.lease-class", "").StartsWith("TiKvActors.Coordination.", StringComparison.Ordinal))
+            {
+                throw new ConfigurationException(
+                    $"akka.cluster.{setting} = {lease} is not allowed in the store's own cluster: the lease needs PD, and PD needs "
+                        + "this cluster. Use the lease in an actor system of the application");
+            }
         }
     }
 

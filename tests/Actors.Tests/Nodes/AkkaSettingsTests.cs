@@ -54,6 +54,11 @@ public sealed class AkkaSettingsTests
         akka.persistence.journal-plugin-fallback.event-adapter-bindings { "System.Object" = tags }
         """)]
     [InlineData("maximum-frame-size", "akka.remote.dot-netty.tcp.maximum-frame-size = 256 KiB")]
+    [InlineData("the lease needs PD", "akka.cluster.singleton.use-lease = akka.coordination.lease.tikv")]
+    [InlineData("the lease needs PD", """
+        akka.cluster.split-brain-resolver.lease-majority.lease-implementation = akka.own
+        akka.own.lease-class = "TiKvActors.Coordination.TikvLease, TiKvActors.Coordination"
+        """)]
     public async Task Setting_that_endangers_the_data_is_refused_by_name(string named, string hocon)
     {
         var system = ActorSystem.Create(

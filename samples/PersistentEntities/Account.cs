@@ -1,0 +1,54 @@
+using Akka.Actor;
+using Akka.Persistence;
+using Akka.Persistence.Journal;
+
+internal interface IAccountCommand
+{
+    string Id { get; }
+}
+
+internal sealed record Deposit(string Id, int Amount) : IAccountCommand;
+
+internal sealed record GetDeposits(string Id) : IAccountCommand;
+
+/// <summary>An account's state: its answer to both commands, and its snapshot.</summary>
+internal sealed record Deposits(int[] Amounts);
+
+internal sealed record Deposited(int Amount);
+
+internal sealed class DepositTagger : IWriteEventAdapter
+{
+    public const string Tag = "deposit";
+
+    public string Manifest(object evt) => "";
+
+    public object ToJournal(object evt) => new Tagged(evt, [Tag]);
+}
+
+/// <summary>A plain persistent actor, which knows nothing of the store.</summary>
+internal sealed class Account : ReceivePersistentActor
+{
+    private const int EventsPerSnapshot = 3;
+
+    private Deposits _state = new([]);
+
+    public Account(string id)
+    {
+        PersistenceId = id;
+        Recover<SnapshotOffer>(offer => _state = (Deposits)offer.Snapshot);
+        Recover<Deposited>(Apply);
+        Command<GetDeposits>(_ => Sender.Tell(_state));
+        Command<Deposit>(deposit => Persist(new Deposited(deposit.Amount), deposited =>
+        {
+            Apply(deposited);
+            Sender.Tell(_state);
+            if (LastSequenceNr % EventsPerSnapshot == 0)
+                SaveSnapshot(_state);
+        }));
+        Command<SaveSnapshotSuccess>(_ => { });
+    }
+
+    public override string PersistenceId { get; }
+
+    private void Apply(Deposited deposited) => _state = new Deposits([.. _state.Amounts, deposited.Amount]);
+}

@@ -1,0 +1,100 @@
+using System.Runtime.CompilerServices;
+using Akka.Persistence.Journal;
+using Akka.Persistence.Query;
+using TiKvActors.Persistence.Rows;
+
+namespace TiKvActors.Persistence.Plugins;
+
+/// <summary>Produces the results of queries, page by page. Thread-safe.</summary>
+/// <param name="refreshInterval">How long a query pauses when it has caught up. Null: it ends there.</param>
+internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, TimeSpan? refreshInterval)
+{
+    public IAsyncEnumerable<IEnumerable<string>> PersistenceIds() =>
+        FollowAsync(IndexName.PersistenceIds, NoOffset.Instance).Select(page => page.Pointers.Select(pointer => pointer.PersistenceId));
+
+    public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfIndexAsync(
+        IndexName index, Offset? offset, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        await foreach (var (first, pointers) in FollowAsync(index, offset, cancellationToken).ConfigureAwait(false))
+        {
+            var rows = await store.RetryAsync(() => store.Events.ReadAsync(pointers, cancellationToken), cancellationToken)
+                .ConfigureAwait(false);
+            yield return rows.SelectMany(
+                (row, i) => row is null ? [] : Envelopes(first + i, pointers[i].PersistenceId, pointers[i].SequenceNr, row));
+        }
+    }
+
+    public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfEntityAsync(
+        string id, long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        from = Math.Max(1, from);
+        do
+        {
+            var last = Math.Min(to, await store.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false));
+            while (from <= last)
+            {
+                // Each page has a snapshot of its own, because the consumer may take longer than a snapshot lasts.
+                var page = await store.ReadEventsAsync(id, from, last, cancellationToken).FirstOrDefaultAsync(cancellationToken)
+                    .ConfigureAwait(false);
+                from = (page?[^1].SequenceNr ?? last) + 1;
+                yield return page?.SelectMany(stored => Envelopes(stored.SequenceNr, id, stored.SequenceNr, stored.Row)) ?? [];
+            }
+        }
+        while (from <= to && await PauseAsync(cancellationToken).ConfigureAwait(false));
+    }
+
+    private async IAsyncEnumerable<(long FirstOffset, Pointer[] Pointers)> FollowAsync(
+        IndexName index, Offset? offset, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        var head = await NumberAsync().ConfigureAwait(false);
+        var after = Resolve(offset, head);
+        while (true)
+        {
+            while (after < head)
+            {
+                foreach (var some in Runs.Of(await ReadAsync(after).ConfigureAwait(false), pointer => pointer.Bytes))
+                {
+                    yield return (after + 1, some);
+                    after += some.Length;
+                }
+            }
+
+            if (!await PauseAsync(cancellationToken).ConfigureAwait(false))
+                yield break;
+            head = await NumberAsync().ConfigureAwait(false);
+            if (head < after)
+                throw new InvalidDataException($"the offsets went back from {after} to {head}: was the journal deleted or restored?");
+        }
+
+        Task<long> NumberAsync() => store.RetryAsync(() => store.Indexes.NumberAsync(index, cancellationToken), cancellationToken);
+
+        Task<List<Pointer>> ReadAsync(long after) =>
+            store.RetryAsync(() => store.Indexes.ReadAsync(index, after, head, cancellationToken), cancellationToken);
+    }
+
+    /// <summary>Returns the offset after which a query begins.</summary>
+    private static long Resolve(Offset? offset, long head) => offset switch
+    {
+        null or NoOffset => 0,
+        FromEnd last => Math.Max(0, head - last.Count),
+        Sequence given when given.Value <= head => Math.Max(0, given.Value),
+        Sequence => throw new ArgumentException(
+            $"offset {offset} is beyond the last one, {head}, so the query would skip events: is it from another tag or journal?"),
+        _ => throw new ArgumentException($"an offset of the type {offset.GetType().Name} is not supported: use Offset.Sequence"),
+    };
+
+    /// <returns>False if the query is not live.</returns>
+    private async Task<bool> PauseAsync(CancellationToken cancellationToken)
+    {
+        if (refreshInterval is { } pause)
+            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+        return refreshInterval is not null;
+    }
+
+    private IEnumerable<EventEnvelope> Envelopes(long offset, string id, long sequenceNr, EventRow row)
+    {
+        var stored = store.Codec.FromRow(id, sequenceNr, row);
+        return adapters.Get(stored.Payload.GetType()).FromJournal(stored.Payload, stored.Manifest).Events
+            .Select(adapted => new EventEnvelope(new Sequence(offset), id, sequenceNr, adapted, row.Timestamp, [.. row.Tags]));
+    }
+}

@@ -1,0 +1,56 @@
+using Akka.Actor;
+using Akka.Persistence;
+using Akka.Persistence.Journal;
+using Akka.Serialization;
+using Google.Protobuf;
+using TiKvActors.Persistence.Rows;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Persistence.Plugins;
+
+/// <summary>Converts events and snapshots with the application's serializers, whose exceptions reach the caller. Thread-safe.</summary>
+internal sealed class PayloadCodec(ExtendedActorSystem system)
+{
+    private const int MaxEventBytes = RequestLimits.MaxEntryBytes - RequestLimits.MaxKeyBytes;
+
+    public Payload Serialize(object value)
+    {
+        var serializer = system.Serialization.FindSerializerFor(value);
+        return new Payload
+        {
+            SerializerId = serializer.Identifier,
+            Manifest = Serialization.ManifestFor(serializer, value) ?? "",
+            Data = ByteString.CopyFrom(system.Serialization.Serialize(value)),
+        };
+    }
+
+    public object Deserialize(Payload payload) =>
+        system.Serialization.Deserialize(payload.Data.ToByteArray(), payload.SerializerId, payload.Manifest);
+
+    /// <exception cref="ArgumentException">The event or one of its tags is too large.</exception>
+    public StoredEvent ToRow(IPersistentRepresentation persistent)
+    {
+        var row = new EventRow
+        {
+            Writer = persistent.WriterGuid ?? "",
+            Timestamp = persistent.Timestamp > 0 ? persistent.Timestamp : system.Scheduler.Now.UtcTicks,
+        };
+        if (persistent.Manifest is not null)
+            row.Manifest = persistent.Manifest;
+
+        // An adapter may tag an event that is tagged already.
+        var value = persistent.Payload;
+        for (; value is Tagged tagged; value = tagged.Payload)
+            row.Tags.Add(tagged.Tags.Except(row.Tags));
+        foreach (var tag in row.Tags)
+            _ = KeyLayout.Encode(tag);
+        row.Payload = Serialize(value);
+        return row.CalculateSize() <= MaxEventBytes
+            ? new StoredEvent(persistent.SequenceNr, row)
+            : throw new ArgumentException($"the event has {row.CalculateSize()} bytes, but the limit is {MaxEventBytes}");
+    }
+
+    public Persistent FromRow(string id, long sequenceNr, EventRow row) => new(
+        Deserialize(row.Payload), sequenceNr, id, row.HasManifest ? row.Manifest : null, isDeleted: false, ActorRefs.NoSender, row.Writer,
+        row.Timestamp);
+}

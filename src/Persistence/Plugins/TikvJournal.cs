@@ -1,0 +1,83 @@
+using System.Collections.Immutable;
+using Akka.Actor;
+using Akka.Configuration;
+using Akka.Persistence;
+using Akka.Persistence.Journal;
+using TiKvActors.Persistence.Rows;
+
+namespace TiKvActors.Persistence.Plugins;
+
+/// <summary>
+/// The journal plugin. It rejects only events that it can't convert. Every error of the cluster is a failure, which stops the actor.
+/// </summary>
+internal sealed class TikvJournal(Config config) : AsyncWriteJournal
+{
+    private readonly Lazy<PluginStore> _store = PluginStore.Defer(Context.System, config);
+    private readonly EntityQueues _queues = new();
+
+    private PluginStore Store => _store.Value;
+
+    public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(CancellationToken cancellationToken = default) =>
+        await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
+
+    public override Task<long> ReadHighestSequenceNrAsync(string persistenceId, long fromSequenceNr, CancellationToken cancellationToken) =>
+        _queues.RunAsync(persistenceId, () => Store.ReadHeadAsync(persistenceId, cancellationToken));
+
+    public override async Task ReplayMessagesAsync(
+        IActorContext context, string persistenceId, long fromSequenceNr, long toSequenceNr, long max,
+        Action<IPersistentRepresentation> recoveryCallback)
+    {
+        await foreach (var page in Store.ReadEventsAsync(persistenceId, fromSequenceNr, toSequenceNr, default).ConfigureAwait(false))
+        {
+            foreach (var (sequenceNr, row) in page)
+            {
+                if (max-- <= 0)
+                    return;
+                recoveryCallback(Store.Codec.FromRow(persistenceId, sequenceNr, row));
+            }
+        }
+    }
+
+    protected override async Task<IImmutableList<Exception?>?> WriteMessagesAsync(
+        IEnumerable<AtomicWrite> messages, CancellationToken cancellationToken)
+    {
+        var codec = Store.Codec;
+        var writes = messages.Select(write => Convert(write, codec)).ToList();
+        var entities = writes.GroupBy(write => write.Source.PersistenceId);
+        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => WriteAsync(own.Key, own)))).ConfigureAwait(false);
+        return writes.Exists(write => write.Rejection is not null) ? writes.Select(write => write.Rejection).ToImmutableList() : null;
+    }
+
+    protected override async Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
+    {
+        // Only this read takes a turn, so that a long deletion delays no write.
+        var highest = await _queues.RunAsync(persistenceId, () => Store.Events.ReadHeadAsync(persistenceId, cancellationToken))
+            .ConfigureAwait(false);
+        await Store.Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> at once.</summary>
+    private async Task WriteAsync(string id, IEnumerable<Converted> writes)
+    {
+        foreach (var run in Runs.Of(writes, write => write.Events.Sum(stored => stored.Bytes)))
+        {
+            var (first, last) = (run[0].Source.LowestSequenceNr, run[^1].Source.HighestSequenceNr);
+            await Store.Writer.WriteAsync(id, first, last, [.. run.SelectMany(write => write.Events)]).ConfigureAwait(false);
+        }
+    }
+
+    private static Converted Convert(AtomicWrite write, PayloadCodec codec)
+    {
+        try
+        {
+            return new Converted(write, [.. ((IEnumerable<IPersistentRepresentation>)write.Payload).Select(codec.ToRow)], null);
+        }
+        catch (Exception e)
+        {
+            // A serializer may throw anything.
+            return new Converted(write, [], e);
+        }
+    }
+
+    private sealed record Converted(AtomicWrite Source, StoredEvent[] Events, Exception? Rejection);
+}

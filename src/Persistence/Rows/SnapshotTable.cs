@@ -1,0 +1,78 @@
+using Google.Protobuf;
+using TiKvActors.Client;
+
+namespace TiKvActors.Persistence.Rows;
+
+/// <param name="Timestamp">Ticks in UTC.</param>
+internal sealed record StoredSnapshot(long SequenceNr, long Timestamp, Payload Payload);
+
+/// <summary>Selects snapshots by their sequence numbers and timestamps. Both ends are included.</summary>
+internal sealed record SnapshotRange(long From, long To, long Earliest = 0, long Latest = long.MaxValue);
+
+/// <summary>Stores each snapshot of an entity as a row and chunks, which change in one transaction. Thread-safe.</summary>
+internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout keys)
+{
+    private const int ChunkBytes = 512 << 10;
+
+    /// <summary>Saves a snapshot in place of the one with the same sequence number.</summary>
+    /// <exception cref="TxnTooLargeException">The snapshot exceeds <see cref="TikvClientOptions.MaxTransactionBytes"/>.</exception>
+    public Task SaveAsync(string id, StoredSnapshot snapshot, CancellationToken cancellationToken) => transactions.RunAsync(
+        async transaction =>
+        {
+            var (sequenceNr, timestamp, payload) = snapshot;
+            await DeleteAsync(transaction, id, new SnapshotRange(sequenceNr, sequenceNr), cancellationToken).ConfigureAwait(false);
+            var row = new SnapshotRow { Timestamp = timestamp, Payload = new Payload(payload) { Data = ByteString.Empty } };
+            for (var rest = payload.Data.Memory; !rest.IsEmpty; row.Chunks++)
+            {
+                var chunk = rest[..Math.Min(ChunkBytes, rest.Length)];
+                await transaction.PutAsync(keys.Chunk(id, sequenceNr, row.Chunks), chunk).ConfigureAwait(false);
+                rest = rest[chunk.Length..];
+            }
+
+            await transaction.PutAsync(keys.Snapshot(id, sequenceNr), row.ToByteArray()).ConfigureAwait(false);
+        },
+        cancellationToken: cancellationToken);
+
+    /// <returns>The snapshot with the highest sequence number in the range; null if there is none.</returns>
+    public async Task<StoredSnapshot?> LoadAsync(string id, SnapshotRange range, CancellationToken cancellationToken)
+    {
+        using var view = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        var (sequenceNr, row) = await Find(view, id, range, cancellationToken).FirstOrDefaultAsync(cancellationToken).ConfigureAwait(false);
+        if (row is null)
+            return null;
+        using var data = new MemoryStream();
+        for (var i = 0; i < row.Chunks; i++)
+        {
+            data.Write(await view.GetAsync(keys.Chunk(id, sequenceNr, i), cancellationToken).ConfigureAwait(false)
+                ?? throw new InvalidDataException($"chunk {i} of snapshot {sequenceNr} of \"{id}\" is missing"));
+        }
+
+        row.Payload.Data = UnsafeByteOperations.UnsafeWrap(data.GetBuffer().AsMemory(0, (int)data.Length));
+        return new StoredSnapshot(sequenceNr, row.Timestamp, row.Payload);
+    }
+
+    public Task DeleteAsync(string id, SnapshotRange range, CancellationToken cancellationToken) =>
+        transactions.RunAsync(transaction => DeleteAsync(transaction, id, range, cancellationToken), null, cancellationToken);
+
+    private async Task DeleteAsync(ITransaction transaction, string id, SnapshotRange range, CancellationToken cancellationToken)
+    {
+        await foreach (var (sequenceNr, row) in Find(transaction, id, range, cancellationToken).ConfigureAwait(false))
+        {
+            await transaction.DeleteAsync(keys.Snapshot(id, sequenceNr), cancellationToken).ConfigureAwait(false);
+            for (var i = 0; i < row.Chunks; i++)
+                await transaction.DeleteAsync(keys.Chunk(id, sequenceNr, i), cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Returns the rows in a range, the highest sequence number first.</summary>
+    private IAsyncEnumerable<(long SequenceNr, SnapshotRow Row)> Find(
+        IKeyReader reader, string id, SnapshotRange range, CancellationToken cancellationToken)
+    {
+        if (range.To < Math.Max(0, range.From))
+            return AsyncEnumerable.Empty<(long, SnapshotRow)>();
+        var (start, end) = (keys.Snapshot(id, range.From), KeyLayout.After(keys.Snapshot(id, range.To)));
+        return reader.ScanAsync(start, end, new ScanOptions { Reverse = true }, cancellationToken)
+            .Select(pair => (KeyLayout.NumberOf(pair.Key), Row: SnapshotRow.Parser.ParseFrom(pair.Value)))
+            .Where(found => found.Row.Timestamp >= range.Earliest && found.Row.Timestamp <= range.Latest);
+    }
+}

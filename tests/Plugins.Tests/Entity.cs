@@ -1,0 +1,65 @@
+using Akka.Actor;
+using Akka.Persistence;
+
+namespace TiKvActors.Plugins.Tests;
+
+/// <summary>One incarnation of a persistent actor that does what the test says.</summary>
+internal sealed class Entity(ActorSystem system, string id, string plugin)
+{
+    private readonly IActorRef _actor = system.ActorOf(Props.Create(() => new Puppet(id, plugin)));
+
+    /// <summary>Returns the snapshot and the events that the actor has recovered.</summary>
+    public Task<List<object>> RecoveredAsync() => AskAsync<List<object>>(actor => actor.Caller.Tell(actor.Recovered));
+
+    /// <returns>The last sequence number.</returns>
+    /// <exception cref="InvalidDataException">The journal has rejected the events. A failure is thrown as it is.</exception>
+    public Task<long> PersistAsync(params object[] events) => AskAsync<long>(actor =>
+    {
+        actor.PersistAll(events, _ => { });
+        actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
+    });
+
+    /// <summary>Persists independent events, without waiting in between.</summary>
+    public Task PersistEachAsync(IEnumerable<object> events) => AskAsync<long>(actor =>
+    {
+#pragma warning disable AK1006 // PersistAllAsync would make the events one atomic write.
+        foreach (var one in events)
+            actor.PersistAsync(one, _ => { });
+#pragma warning restore AK1006
+        actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
+    });
+
+    public Task SaveSnapshotAsync(object state) => AskAsync<SaveSnapshotSuccess>(actor => actor.SaveSnapshot(state));
+
+    public Task DeleteAsync(long to) => AskAsync<DeleteMessagesSuccess>(actor => actor.DeleteMessages(to));
+
+    private Task<T> AskAsync<T>(Action<Puppet> command) => _actor.Ask<T>(command, Application.Patience);
+
+    private sealed class Puppet : ReceivePersistentActor
+    {
+        public Puppet(string id, string plugin)
+        {
+            PersistenceId = id;
+            (JournalPluginId, SnapshotPluginId) = ($"akka.persistence.journal.{plugin}", $"akka.persistence.snapshot-store.{plugin}");
+            Recover<RecoveryCompleted>(_ => { });
+            RecoverAny(message => Recovered.Add(message is SnapshotOffer offer ? offer.Snapshot : message));
+            Command<Action<Puppet>>(command =>
+            {
+                Caller = Sender;
+                command(this);
+            });
+            CommandAny(answer => Caller.Tell(answer));
+        }
+
+        public override string PersistenceId { get; }
+
+        public List<object> Recovered { get; } = [];
+
+        public IActorRef Caller { get; private set; } = ActorRefs.Nobody;
+
+        protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) => Caller.Tell(new Status.Failure(cause));
+
+        protected override void OnPersistRejected(Exception cause, object @event, long sequenceNr) =>
+            Caller.Tell(new Status.Failure(new InvalidDataException(cause.Message)));
+    }
+}

@@ -1,0 +1,116 @@
+using Akka.Hosting;
+using Akka.Persistence.Journal;
+using Akka.Persistence.Query;
+using Akka.Streams;
+using Akka.Streams.Dsl;
+using TiKvActors.Persistence;
+
+namespace TiKvActors.Plugins.Tests;
+
+[Collection(nameof(SharedCluster))]
+public sealed class QueryTests(SharedCluster shared)
+{
+    [Fact]
+    public async Task Current_queries_return_what_is_acknowledged_and_not_deleted()
+    {
+        await using var app = await shared.StartAsync();
+        var (a, b, queries) = (app.Entity("a"), app.Entity("b"), app.Queries);
+        await b.PersistAsync(Red("b1"));
+        await a.PersistAsync(Red("a1"), "a2", Red("a3"));
+        await b.PersistAsync(Red("b2"));
+        await a.DeleteAsync(1);
+
+        Assert.Equal(["b", "a"], await app.RunAsync(queries.CurrentPersistenceIds()));
+        Assert.Equal(["b1", "a2", "a3", "b2"], await app.EventsAsync(queries.CurrentAllEvents()));
+        Assert.Equal(["a2"], await app.EventsAsync(queries.CurrentEventsByPersistenceId("a", 0, 2)));
+        Assert.Equal(
+            ["1 b 1 red", "3 a 3 red", "4 b 2 red"],
+            await app.RunAsync(queries.CurrentEventsByTag("red").Select(e => $"{e.Offset} {e.PersistenceId} {e.SequenceNr} {e.Tags[0]}")));
+        Assert.Equal(["b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(3))));
+        Assert.Equal(["a3", "b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", Offset.FromEnd(2))));
+        Assert.Empty(await app.EventsAsync(queries.CurrentEventsByTag("re")));
+        await Assert.ThrowsAsync<ArgumentException>(() => app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(5))));
+    }
+
+    [Fact]
+    public async Task Live_queries_follow_concurrent_writers_in_one_order()
+    {
+        await using var app = await shared.StartAsync();
+        var readers = Enumerable.Range(0, 3).Select(_ => app.RunAsync(app.Queries.EventsByTag("red").Take(1000))).ToList();
+        var (all, ids) = (app.EventsAsync(app.Queries.AllEvents().Take(1000)), app.RunAsync(app.Queries.PersistenceIds().Take(100)));
+        var one = app.EventsAsync(app.Queries.EventsByPersistenceId("7", 9, 10));
+        await Task.WhenAll(Enumerable.Range(0, 100).Select(async id =>
+        {
+            var entity = app.Entity($"{id}");
+            for (var n = 1; n <= 10; n++)
+                await entity.PersistAsync(Red($"{id}.{n}"));
+        }));
+
+        var seen = await Task.WhenAll(readers);
+        Assert.All(seen, other => Assert.Equal(seen[0].Select(e => e.Event), other.Select(e => e.Event)));
+        Assert.All(seen[0].GroupBy(e => e.PersistenceId, e => (int)e.SequenceNr), own => Assert.Equal(Enumerable.Range(1, 10), own));
+        Assert.Equal((1000, 100), ((await all).Distinct().Count(), (await ids).Distinct().Count()));
+        Assert.Equal(["7.9", "7.10"], await one);
+    }
+
+    [Fact]
+    public async Task Long_history_is_recovered_queried_and_deleted_page_by_page()
+    {
+        await using var app = await shared.StartAsync();
+        object[] events = [.. Enumerable.Range(1, 9000).Select(n => $"{n}")];
+        await app.Entity("a").PersistAsync(events);
+        await app.Entity("a").DeleteAsync(2500);
+        Assert.Equal(events[2500..], await app.Entity("a").RecoveredAsync());
+        Assert.Equal(events[2500..], await app.EventsAsync(app.Queries.CurrentAllEvents()));
+        Assert.Equal(events[2500..], await app.EventsAsync(app.Queries.CurrentEventsByPersistenceId("a", 0, long.MaxValue)));
+    }
+
+    [Fact]
+    public async Task Adapters_tag_events_and_get_their_manifests_back()
+    {
+        await using var app = await Application.StartAsync(akka => akka.WithTikvPersistence(
+            shared.NewJournal() with { AllEvents = false }, journal => journal.AddEventAdapter<Splitter>("split", [typeof(string)])));
+        await app.Entity("a").PersistAsync("event");
+        Assert.Equal(["v2", "event"], await app.Entity("a").RecoveredAsync());
+        Assert.Equal(["v2", "event"], await app.EventsAsync(app.Queries.CurrentEventsByTag("red")));
+        Assert.Throws<InvalidOperationException>(() => app.Queries.AllEvents());
+    }
+
+    [Fact]
+    public async Task Cancelled_query_stops_polling()
+    {
+        var (client, calls) = (Intercepted.Wrap(shared.Cluster.Client), 0);
+        client.OnCall = result =>
+        {
+            Interlocked.Increment(ref calls);
+            return result;
+        };
+        var options = shared.NewJournal() with { ConnectionString = null, RefreshInterval = TimeSpan.FromMilliseconds(1) };
+        await using var app = await Application.StartAsync(
+            akka => akka.AddSetup(new PluginClient.TikvClientSetup(_ => client)).WithTikvPersistence(options));
+        var stop = KillSwitches.Shared("test");
+        var query = app.RunAsync(app.Queries.EventsByTag("red").Via(stop.Flow<EventEnvelope>()));
+        await Eventually.TrueAsync(() => calls > 3, "polls");
+        stop.Shutdown();
+        await query;
+        await Eventually.TrueAsync(IsQuietAsync, "the end of the polls");
+
+        async Task<bool> IsQuietAsync()
+        {
+            var before = calls;
+            await Task.Delay(500);
+            return calls == before;
+        }
+    }
+
+    private static Tagged Red(object payload) => new(payload, ["red"]);
+
+    public sealed class Splitter : IEventAdapter
+    {
+        public string Manifest(object evt) => "v2";
+
+        public object ToJournal(object evt) => Red(evt);
+
+        public IEventSequence FromJournal(object evt, string manifest) => EventSequence.Create(manifest, evt);
+    }
+}
