@@ -148,6 +148,9 @@ internal static class LogMessages
     public static void CertificateRefused(this ILoggingAdapter log, string address, string reason) =>
         log.Warning("TKA308 Refusing the TLS connection with {Address}: {Reason}", address, reason);
 
+    public static void PdSiteChosen(this ILoggingAdapter log, string site) =>
+        log.Info("TKA480 PD is to serve in {Place}", site.Length == 0 ? "any site" : $"site {site}");
+
     public static void PdServes(this ILoggingAdapter log, ulong clusterId, int storeCount, int regionCount) => log.Info(
         "TKA401 PD of cluster {ClusterId} is serving; it knows {StoreCount} stores and {RegionCount} regions",
         clusterId, storeCount, regionCount);

@@ -1,5 +1,7 @@
 using Akka.Actor;
+using Akka.Cluster;
 using Akka.Cluster.Tools.Singleton;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors;
 
@@ -7,14 +9,15 @@ namespace TiKvActors.Actors;
 /// Runs PD as an Akka cluster singleton. <c>/user/tikv/pd-singleton</c> exists on the nodes with the role <c>pd</c>; the oldest of these
 /// nodes runs PD. <c>/user/tikv/pd</c> exists on all nodes and forwards requests to PD, which answers the sender directly. Two PDs can run
 /// at the same time for a while; the journal makes that safe by rejecting the older one's events.
+/// <para>
+/// The PD nodes of each site have another singleton, below <c>/user/tikv/pd-singleton-site</c>. If the cluster prefers sites, the meta
+/// group's leader chooses one of these to run PD instead (docs/internals/adr/0013-sites.md). An empty site stands for all PD nodes.
+/// </para>
 /// </summary>
 internal static class PdSingleton
 {
     public const string Role = "pd";
-    public const string ManagerName = "pd-singleton";
-
     private const string SingletonName = "pd";
-    private const string ManagerPath = $"/user/tikv/{ManagerName}";
 
     /// <summary>
     /// How long PD's successor waits after PD's node was removed from the cluster. It doesn't need to wait, because the old PD can't
@@ -27,15 +30,25 @@ internal static class PdSingleton
     public static bool IsUsedBy(ActorSystem system, TikvSettings settings) =>
         system.Settings.HasCluster && settings.Meta.Members.Count > 0;
 
-    /// <param name="release">Tells PD to hand over to its successor.</param>
-    public static Props Manager(ActorSystem system, Props pd, object release) => ClusterSingletonManager.Props(
-        pd, release,
-        ClusterSingletonManagerSettings.Create(system).WithRole(Role).WithSingletonName(SingletonName).WithRemovalMargin(_removalMargin));
+    public static string ManagerName(string site) => site.Length == 0 ? "pd-singleton" : "pd-singleton-site";
 
-    public static Props Proxy(ActorSystem system) => ClusterSingletonProxy.Props(
-        ManagerPath, ClusterSingletonProxySettings.Create(system).WithRole(Role).WithSingletonName(SingletonName));
+    /// <param name="release">Tells the singleton to hand over to its successor.</param>
+    public static Props Manager(ActorSystem system, string site, Props singleton, object release) => ClusterSingletonManager.Props(
+        singleton, release,
+        ClusterSingletonManagerSettings.Create(system)
+            .WithRole(RoleOf(site)).WithSingletonName(SingletonName).WithRemovalMargin(_removalMargin));
+
+    public static Props Proxy(ActorSystem system, string site) => ClusterSingletonProxy.Props(
+        $"/user/tikv/{ManagerName(site)}",
+        ClusterSingletonProxySettings.Create(system).WithRole(RoleOf(site)).WithSingletonName(SingletonName));
+
+    /// <summary>Returns the node on which a site's singleton runs or is about to start; null if there is none.</summary>
+    public static Member? NodeOf(string site, ClusterEvent.CurrentClusterState state) =>
+        state.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site))).Order(Member.AgeOrdering).FirstOrDefault();
 
     /// <summary>Returns whether this is the path of PD on any node.</summary>
     public static bool IsPdPath(ActorPath path) =>
-        path.ToStringWithoutAddress().StartsWith($"{ManagerPath}/{SingletonName}/", StringComparison.Ordinal);
+        path.Elements is ["user", "tikv", "pd-singleton" or "pd-singleton-site", SingletonName, _, ..];
+
+    private static string RoleOf(string site) => site.Length == 0 ? Role : Sites.PdRole(site);
 }

@@ -159,7 +159,8 @@ public sealed partial record TikvSettings
                     : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
                 Positive(config, "disk.check-interval"),
                 Positive(config, "disk.reclaim-interval")),
-            Link = new LinkSettings(Bytes(config, "link.batch-size"), Count(config, "link.max-waiting")),
+            Link = new LinkSettings(
+                Bytes(config, "link.batch-size"), Count(config, "link.max-waiting"), config.ReadBoolean("link.compress")),
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = new SnapshotSettings(
                 Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), ReadSnapshotRate(config)),
@@ -424,7 +425,7 @@ public sealed partial record TikvSettings
 internal sealed record MetaSettings(
     IReadOnlyList<MetaMember> Members, MetaCallSettings Calls, string DataDirectory, TimeSpan MemberCheckInterval);
 
-internal sealed record LinkSettings(int BatchBytes, int MaxWaiting);
+internal sealed record LinkSettings(int BatchBytes, int MaxWaiting, bool Compresses);
 
 /// <param name="PassivateIdleAfter">Zero if idle entities are never stopped.</param>
 internal sealed record ShardingSettings(

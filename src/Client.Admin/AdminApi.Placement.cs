@@ -10,8 +10,11 @@ public sealed record PlacementRuleInfo(PlacementRuleStatus Status, RegionInfo Ra
 
 public sealed partial class AdminApi
 {
+    /// <summary>Writes the placement rules that spread the cluster over sites.</summary>
+    public SiteApi Sites => new(this);
+
     /// <summary>
-    /// Lists the placement rules, which say how many replicas a key range has, and on which stores. The first one is the default.
+    /// Lists the placement rules, which say how many replicas a key range has, and on which stores, in the order in which they apply.
     /// </summary>
     public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(CancellationToken cancellationToken = default)
     {
@@ -27,7 +30,7 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Adds a placement rule, or replaces the one with the same id. PD remembers it, and begins to move replicas at once.
+    /// Adds a placement rule, or replaces the one with the same group and id. PD begins to move replicas at once.
     /// </summary>
     /// <param name="rule">The range consists of region keys: see <see cref="RegionRangeOf"/>.</param>
     /// <exception cref="ServerErrorException">
@@ -35,15 +38,31 @@ public sealed partial class AdminApi
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task SetPlacementRuleAsync(PlacementRule rule, CancellationToken cancellationToken = default) =>
+        ChangePlacementRulesAsync([new PlacementRuleChanged { Rule = rule }], cancellationToken);
+
+    /// <summary>Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.</summary>
+    /// <inheritdoc cref="SetPlacementRuleAsync" path="/exception"/>
+    public Task ChangePlacementRulesAsync(IReadOnlyList<PlacementRuleChanged> changes, CancellationToken cancellationToken = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
-            $"change of placement rule {rule.Id}", () => new ChangePlacementRuleRequest { Rule = rule }, cancellationToken);
+            "change of placement rules", () => new ChangePlacementRuleRequest { Changes = { changes }, IgnoresMissing = true },
+            cancellationToken);
+
+    /// <summary>Lists the groups of placement rules that have an index, or override others.</summary>
+    public async Task<IReadOnlyList<RuleGroup>> ListRuleGroupsAsync(CancellationToken cancellationToken = default) =>
+        (await AskPdAsync<ListPlacementRulesResponse>(
+            Start("listing the groups of rules", cancellationToken), () => new ListPlacementRulesRequest()).ConfigureAwait(false)).Groups;
 
     /// <summary>Removes a placement rule.</summary>
+    /// <param name="id">The rule's <see cref="PlacementRule.Name"/>.</param>
     /// <exception cref="ServerErrorException">There is no such rule.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task RemovePlacementRuleAsync(string id, CancellationToken cancellationToken = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
-            $"removal of placement rule {id}", () => new ChangePlacementRuleRequest { Rule = new PlacementRule { Id = id }, Remove = true },
+            $"removal of placement rule {id}",
+            () => new ChangePlacementRuleRequest
+            {
+                Changes = { new PlacementRuleChanged { Rule = PlacementRule.Named(id), Removed = true } },
+            },
             cancellationToken);
 
     /// <summary>Converts a key range to region keys.</summary>

@@ -6,11 +6,18 @@ namespace TiKvActors.Client;
 /// <param name="WaitsForStores">
 /// The stores that still have to report which regions they have, or to destroy replicas of regions that no longer exist.
 /// </param>
-/// <param name="Regions">The regions that lost the majority of their replicas.</param>
-/// <param name="LostRanges">The key ranges of which no voter is left. They have no region id and no peers.</param>
+/// <param name="Regions">The regions that lost the majority of their voters. If no voter is left, a learner takes over.</param>
+/// <param name="LostRanges">The key ranges of which no replica is left. They have no region id and no peers.</param>
 /// <param name="WithoutLeader">How many of the other regions have no leader yet.</param>
 public sealed record RegionRecovery(
-    IReadOnlyList<ulong> WaitsForStores, IReadOnlyList<RegionInfo> Regions, IReadOnlyList<RegionInfo> LostRanges, int WithoutLeader);
+    IReadOnlyList<ulong> WaitsForStores, IReadOnlyList<RegionInfo> Regions, IReadOnlyList<RegionInfo> LostRanges, int WithoutLeader)
+{
+    /// <summary>
+    /// The time until which the remaining replicas heard from each lost store; null if that is unknown. They lack what it has
+    /// acknowledged since about a second earlier, and more if they were catching up.
+    /// </summary>
+    public IReadOnlyDictionary<ulong, DateTimeOffset?> LastHeard { get; init; } = new Dictionary<ulong, DateTimeOffset?>();
+}
 
 public sealed partial class AdminApi
 {
@@ -26,7 +33,7 @@ public sealed partial class AdminApi
     /// <param name="storeIds">The destroyed stores. They can never return, even if they still exist.</param>
     /// <param name="isConfirmed">False: only describe what would be done.</param>
     /// <param name="fillsLostRanges">
-    /// Whether to create empty regions for the ranges of which no voter is left. Their data is lost for good, even if a learner has a copy.
+    /// Whether to create empty regions for the ranges of which no replica is left. Their data is lost for good.
     /// </param>
     /// <exception cref="ServerErrorException">One of the stores is alive or unknown, or another store is silent.</exception>
     public async Task<RegionRecovery> RecoverRegionsAsync(
@@ -40,7 +47,12 @@ public sealed partial class AdminApi
         return new RegionRecovery(
             answer.WaitsForStoreIds, [.. answer.Regions.Select(r => Describe(r, null))],
             [.. answer.LostRanges.Select(r => Describe(new Protocol.Metapb.Region { StartKey = r.StartKey, EndKey = r.EndKey }, null))],
-            (int)answer.RegionsWithoutLeader);
+            (int)answer.RegionsWithoutLeader)
+        {
+            LastHeard = answer.HeardAt.ToDictionary(
+                store => store.Key,
+                store => store.Value > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(store.Value) : (DateTimeOffset?)null),
+        };
     }
 
     /// <summary>

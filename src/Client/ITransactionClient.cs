@@ -40,7 +40,8 @@ public interface ITransactionClient
 
     /// <summary>
     /// Returns a snapshot of an earlier state, which any replica may serve (<see cref="SnapshotOptions.StaleRead"/>). These are the
-    /// cheapest reads. They also work while the leader of a region is far away or missing.
+    /// cheapest reads. They also work while the leader of a region is far away or missing. The call waits for PD only if the
+    /// client has had no timestamp within <paramref name="age"/>.
     /// </summary>
     /// <param name="age">
     /// How old the state is; not negative. Replicas are a few seconds behind, so reads of a more recent state go to the leaders.

@@ -164,7 +164,9 @@ internal sealed class Snapshot : ISnapshot
         return true;
     }
 
-    private ReplicaChoice ChooseReplicas() => new(_options, _cluster.NextRandom);
+    private ReplicaChoice? ChooseReplicas() =>
+        _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
+            ? null : new(_options, _cluster.Options.Site, _cluster.NextRandom);
 
     private Context NewContext()
     {

@@ -32,6 +32,12 @@ public sealed record TikvClientOptions
     /// </summary>
     public string? Keyspace { get; set; }
 
+    /// <summary>
+    /// The site in which the client runs: the label zone of the stores near it. Follower reads and stale reads go to a replica in this
+    /// site, even a learner, or else to the site that answers fastest. Null: they go to any voter.
+    /// </summary>
+    public string? Site { get; set; }
+
     /// <summary>Converts the values of the calls that take or return objects. The default writes JSON.</summary>
     public ITikvSerializer Serializer { get; set; } = JsonTikvSerializer.Default;
 

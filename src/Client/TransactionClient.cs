@@ -1,5 +1,4 @@
 using TiKvActors.Client.Transactions;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
@@ -43,9 +42,7 @@ internal sealed class TransactionClient : ITransactionClient
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
             var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
-            var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
-            return SnapshotAt(
-                now - (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0), new SnapshotOptions { StaleRead = true });
+            return SnapshotAt(await _cluster.PastTimestampAsync(age, call).ConfigureAwait(false), new SnapshotOptions { StaleRead = true });
         });
 
     public ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null)

@@ -19,6 +19,9 @@ namespace TiKvActors.Hosting;
 public sealed record TikvNodeOptions
 {
     private const int MaxInitialStores = 3;
+    private const string RolesKey = "akka.cluster.roles";
+    private const string LabelsKey = "tikv.store.labels";
+    private const string SitePrefix = $"{Sites.Label}=";
 
     private static readonly Lazy<Config> _known = new(() => new TikvNodeOptions().ToConfig());
 
@@ -47,6 +50,12 @@ public sealed record TikvNodeOptions
     /// <see cref="Settings"/> applies. If there is none either, a node with the role pd is the only PD node, with id 1.
     /// </summary>
     public IReadOnlyList<string> Members { get; set; } = [];
+
+    /// <summary>
+    /// The site of the node and of its client, such as a data centre: letters, digits and -_./. It becomes the label zone in
+    /// <c>tikv.store.labels</c>. Null: that label says, if there is one.
+    /// </summary>
+    public string? Site { get; set; }
 
     /// <summary>The API mode of the cluster: v2, v1 or v1ttl. Null: the mode of the existing cluster, or v2 for a new one.</summary>
     public string? ApiMode { get; set; }
@@ -178,6 +187,10 @@ public sealed record TikvNodeOptions
             .WithFallback(SessionSettings.Reference).WithFallback(GrpcNodeSettings.Reference).WithFallback(TikvSettings.Reference());
     }
 
+    /// <summary>Returns the node's site; null if it has none.</summary>
+    internal string? SiteIn(Config config) => Site ?? config.GetStringList(LabelsKey, [])
+        .FirstOrDefault(label => label.StartsWith(SitePrefix, StringComparison.Ordinal))?[SitePrefix.Length..];
+
     private string? FindProblem(Config config)
     {
         var isClient = Roles.Contains(TikvRoles.Client);
@@ -215,12 +228,20 @@ public sealed record TikvNodeOptions
         Set("akka.coordinated-shutdown { exit-clr", "off, run-by-clr-shutdown-hook = off }");
         var members = MembersOf(given);
         if (members.Count > 0)
-            Set("tikv.meta.members", $"[{string.Join(", ", members.Select(Quote))}]");
+            Set("tikv.meta.members", List(members));
         if (DataDirectory is not null)
             Set("tikv.data-directory", Quote(DataDirectory));
         // Every node of a cluster knows where PD runs, so the node's own address will do.
         if (DataDirectory is not null)
             Set("tikv.pd.endpoint", Quote(Address));
+        if (SiteIn(given) is { } site)
+        {
+            var labels = given.GetStringList(LabelsKey, []).Where(label => !label.StartsWith(SitePrefix, StringComparison.Ordinal));
+            Set(LabelsKey, List(labels.Prepend(SitePrefix + site)));
+            if (given.GetStringList(RolesKey, []) is var roles && roles.Contains(TikvRoles.Pd))
+                Set(RolesKey, List(roles.Append(Sites.PdRole(site))));
+        }
+
         if (ApiMode is not null)
             Set("tikv.pd.api-version", Quote(ApiMode));
         if (InitialStores is { } stores)
@@ -257,6 +278,8 @@ public sealed record TikvNodeOptions
     }
 
     private static string Number(int number) => number.ToString(CultureInfo.InvariantCulture);
+
+    private static string List(IEnumerable<string> items) => $"[{string.Join(", ", items.Select(Quote))}]";
 
     private static string Quote(string text) =>
         $"\"{text.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";

@@ -43,7 +43,12 @@ public sealed class TikvService
         var logging = NodeLogger.ConfigFor(_log);
         _config = (options with { Config = options.Config?.WithFallback(logging) ?? logging }).ToCheckedConfig();
         Client = NodeTransport.CreateClient(
-            options.Client with { LoggerFactory = options.Client.LoggerFactory ?? loggers }, GrpcNodeSettings.From(_config), FindPorts);
+            options.Client with
+            {
+                LoggerFactory = options.Client.LoggerFactory ?? loggers,
+                Site = options.Client.Site ?? options.SiteIn(_config),
+            },
+            GrpcNodeSettings.From(_config), FindPorts);
     }
 
     /// <summary>

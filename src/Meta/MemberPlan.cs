@@ -37,7 +37,7 @@ internal abstract record MemberStep
 {
     internal sealed record Change(ChangePeerV2Request Changes) : MemberStep;
 
-    /// <summary>Transfers the leadership, because the leader itself is to leave.</summary>
+    /// <summary>Transfers the leadership, because the leader itself is to leave, or is not in PD's site.</summary>
     internal sealed record Transfer(ulong To) : MemberStep;
 
     /// <summary>Stores a new table. It must replace the revision from which the step was planned.</summary>
@@ -112,7 +112,7 @@ internal static class MemberPlan
     }
 
     /// <summary>Plans a transfer to the voter that lacks the fewest log entries.</summary>
-    private static MemberStep? TransferTo(IEnumerable<ulong> voters, MemberView view) =>
+    public static MemberStep? TransferTo(IEnumerable<ulong> voters, MemberView view) =>
         voters.Where(v => HasCaughtUp(v, view)).OrderBy(view.LagOf).ThenBy(v => v).Select(v => new MemberStep.Transfer(v)).FirstOrDefault();
 
     private static MemberStep.Change Changes(params (ConfChangeType Type, ulong Id)[] changes) => new(new ChangePeerV2Request

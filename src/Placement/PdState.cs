@@ -7,6 +7,7 @@ using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Recovery;
 using TiKvActors.Placement.Regions;
 using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Scheduling;
@@ -93,7 +94,7 @@ internal sealed class PdState
         _stores = new StoreTable(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
         _replicas = new ReplicaCount(_cluster, _stores);
         _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
-        var rules = new PlacementRuleService(_placement, _stores, _replicas);
+        var rules = new PlacementRuleService(_placement, _stores, _replicas, _settings);
         On<GetClusterConfigRequest, GetClusterConfigResponse>(Needs.Bootstrap, _replicas.GetClusterConfig);
         On<SetReplicasRequest, SetReplicasResponse>(Needs.Bootstrap, (request, call) => _replicas.Set(request.Replicas, call));
         On<GetSettingsRequest, GetSettingsResponse>(Needs.Bootstrap, _settings.Get);
@@ -108,7 +109,7 @@ internal sealed class PdState
         _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, borders, merges);
         _patrol = new Patrol(views, _controller, merges, rules);
         _coordinator = new Coordinator(_stores, Regions, _operators, _schedulers, views, _controller, _patrol);
-        _replication = new ReplicationMonitor(_cluster, _members, _stores, Regions, _replicas, rules, _patrol, _controller);
+        _replication = new ReplicationMonitor(_cluster, _members, _stores, Regions, rules, _patrol, _controller);
         var operators = new OperatorService(Regions, _operators, views, _controller);
         var schedulers = new SchedulerService(_schedulers, _stores, _operators);
         On<ListOperatorsRequest, ListOperatorsResponse>(Needs.Bootstrap, operators.List);
@@ -220,6 +221,11 @@ internal sealed class PdState
 
     /// <summary>The transaction safe point. No transaction may start below it.</summary>
     public ulong TxnSafePoint => _safePoints.Txn;
+
+    /// <summary>The sites in which PD should run, the best first: those in which the rules for all keys want the leaders.</summary>
+    public IEnumerable<string> PreferredSites => _placement.General is { PreferLeaders: true } rules
+        ? rules.Voters.OrderBy(RegionRules.RankOf).Select(rule => rule.Site).OfType<string>().Distinct()
+        : [];
 
     // ---- Start and end
 
@@ -490,7 +496,9 @@ internal sealed class PdState
         Replicas = _replicas.Explicit,
         Settings = { _settings.Changes },
         Schedulers = { _schedulers.Changes },
-        PlacementRules = { _placement.All },
+        PlacementRules = { _placement.All.Where(rule => !rule.IsDefault) },
+        RuleGroups = { _placement.Groups },
+        LacksDefaultRule = _placement.LacksDefault,
         Verdicts = { _health.Findings },
         Imports = { _imports.All },
         BackupSchedules = { _backups.All },
@@ -515,8 +523,7 @@ internal sealed class PdState
             _settings.Apply(setting);
         foreach (var scheduler in snapshot.Schedulers)
             _schedulers.Apply(scheduler);
-        foreach (var rule in snapshot.PlacementRules)
-            _placement.Apply(new PlacementRuleChanged { Rule = rule });
+        _placement.Restore(snapshot.PlacementRules, snapshot.RuleGroups, snapshot.LacksDefaultRule);
         foreach (var verdict in snapshot.Verdicts)
             _health.Apply(verdict);
         foreach (var import in snapshot.Imports)

@@ -13,9 +13,12 @@ internal sealed class GroupConfig
     private readonly ulong[] _counted;
     private readonly ulong[] _countedOutgoing;
 
+    /// <summary>The learner that decides alone, because all voters were lost; 0 if there is none, or once it is a voter.</summary>
+    private readonly ulong _heir;
+
     private GroupConfig(
         IEnumerable<ulong> voters, IEnumerable<ulong> outgoing, IEnumerable<ulong> learners, IEnumerable<ulong> learnersNext,
-        bool autoLeave, IReadOnlyList<ulong> ignored)
+        bool autoLeave, IReadOnlyList<ulong> ignored, ulong heir)
     {
         Voters = Sorted(voters);
         Outgoing = Sorted(outgoing);
@@ -24,8 +27,9 @@ internal sealed class GroupConfig
         AutoLeave = autoLeave;
         Members = Sorted(Voters.Concat(Outgoing).Concat(Learners).Concat(LearnersNext));
         Ignored = ignored.Count == 0 ? [] : Sorted(ignored.Intersect(Members));
-        _counted = Ignored.Length == 0 ? Voters : Sorted(Voters.Except(Ignored));
-        _countedOutgoing = Ignored.Length == 0 ? Outgoing : Sorted(Outgoing.Except(Ignored));
+        _heir = Learners.Contains(heir) ? heir : 0;
+        _counted = _heir != 0 ? [_heir] : Ignored.Length == 0 ? Voters : Sorted(Voters.Except(Ignored));
+        _countedOutgoing = _heir != 0 ? [] : Ignored.Length == 0 ? Outgoing : Sorted(Outgoing.Except(Ignored));
     }
 
     public ulong[] Voters { get; }
@@ -47,13 +51,13 @@ internal sealed class GroupConfig
     public bool IsEmpty => Members.Length == 0;
 
     public static GroupConfig From(ConfState state) =>
-        new(state.Voters, state.VotersOutgoing, state.Learners, state.LearnersNext, state.AutoLeave, []);
+        new(state.Voters, state.VotersOutgoing, state.Learners, state.LearnersNext, state.AutoLeave, [], 0);
 
     /// <summary>
     /// Returns the same configuration in which these members don't count. Later configurations ignore them until they are removed.
     /// </summary>
-    public GroupConfig Ignoring(IEnumerable<ulong> members) =>
-        new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members]);
+    public GroupConfig Ignoring(IEnumerable<ulong> members, ulong heir = 0) =>
+        new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members], heir);
 
     public ConfState ToConfState() => new()
     {
@@ -64,7 +68,7 @@ internal sealed class GroupConfig
         AutoLeave = AutoLeave,
     };
 
-    public bool IsVoter(ulong id) => Voters.Contains(id) || Outgoing.Contains(id);
+    public bool IsVoter(ulong id) => Voters.Contains(id) || Outgoing.Contains(id) || (_heir != 0 && id == _heir);
 
     /// <summary>Returns the largest value that a quorum of the group has reached.</summary>
     public ulong Reached(Func<ulong, ulong> value) => Math.Min(Quorum.Reached(_counted, value), Quorum.Reached(_countedOutgoing, value));
@@ -116,8 +120,8 @@ internal sealed class GroupConfig
         if (!IsJoint)
             return null;
         return keepsOutgoing
-            ? new GroupConfig(Outgoing, [], Learners.Concat(Voters.Except(Outgoing)), [], false, Ignored)
-            : new GroupConfig(Voters, [], Learners.Concat(LearnersNext), [], false, Ignored);
+            ? new GroupConfig(Outgoing, [], Learners.Concat(Voters.Except(Outgoing)), [], false, Ignored, _heir)
+            : new GroupConfig(Voters, [], Learners.Concat(LearnersNext), [], false, Ignored, _heir);
     }
 
     private GroupConfig? Changed(IEnumerable<ConfChangeSingle> changes, IReadOnlyList<ulong> outgoing, bool autoLeave, out string problem)
@@ -143,7 +147,7 @@ internal sealed class GroupConfig
                 (outgoing.Contains(id) ? learnersNext : learners).Add(id);
         }
         problem = "";
-        return new GroupConfig(voters, outgoing, learners, learnersNext, autoLeave, Ignored);
+        return new GroupConfig(voters, outgoing, learners, learnersNext, autoLeave, Ignored, _heir);
     }
 
     private static ulong[] Sorted(IEnumerable<ulong> ids) => [.. ids.Distinct().Order()];

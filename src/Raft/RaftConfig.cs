@@ -15,6 +15,12 @@ public sealed record RaftConfig
     /// </summary>
     public int ElectionTimeoutTicks { get; init; } = 10;
 
+    /// <summary>
+    /// Returns how many more ticks elections, quorum checks and transfers wait, because members are far away. Peers need not agree on
+    /// it: leases and promises don't depend on it. Null: none.
+    /// </summary>
+    public Func<int>? ExtraTicks { get; init; }
+
     /// <summary>Ticks between two heartbeats of a leader. An append to all members takes the place of a heartbeat.</summary>
     public int HeartbeatTicks { get; init; } = 2;
 

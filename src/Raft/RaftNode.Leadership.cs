@@ -68,6 +68,8 @@ public sealed partial class RaftNode
     /// </summary>
     private bool _leaseRevoked;
 
+    private int TimeoutTicks => _config.ElectionTimeoutTicks + (_config.ExtraTicks?.Invoke() ?? 0);
+
     // ---- elections
 
     // Paper 5.2 and 5.4.1, with pre-vote (thesis 9.6) and the refusal of disruptive candidates (thesis 4.2.3).
@@ -106,7 +108,8 @@ public sealed partial class RaftNode
     private void ResetElectionTimer()
     {
         _electionElapsed = 0;
-        _electionTimeout = _random.Next(_config.ElectionTimeoutTicks, 2 * _config.ElectionTimeoutTicks);
+        var ticks = TimeoutTicks;
+        _electionTimeout = _random.Next(ticks, 2 * ticks);
     }
 
     /// <summary>Returns why this peer may not campaign, even if the leader asks it to; null if it may.</summary>
@@ -331,7 +334,7 @@ public sealed partial class RaftNode
 
     private void TickLeader(TimeSpan now)
     {
-        if (++_electionElapsed >= _config.ElectionTimeoutTicks)
+        if (++_electionElapsed >= TimeoutTicks)
         {
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
@@ -605,7 +608,7 @@ public sealed partial class RaftNode
     /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.
     /// </summary>
     public int IdleTicks => IsLeader && MayDeferUncommitted ? 0 : Math.Max(0, -1 + (IsLeader
-        ? Math.Min(_config.ElectionTimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
+        ? Math.Min(TimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
         : _electionTimeout - _electionElapsed));
 
     /// <summary>
@@ -629,6 +632,6 @@ public sealed partial class RaftNode
         if (IsLeader)
             return;
         ResetElectionTimer();
-        _electionElapsed = _config.ElectionTimeoutTicks;
+        _electionElapsed = TimeoutTicks;
     }
 }

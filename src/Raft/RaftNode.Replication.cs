@@ -673,7 +673,7 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// Ignores members: their votes and acknowledgements are not needed, and their messages are dropped. That ends for each of them when it
-    /// is removed from the group, and when this peer restarts.
+    /// is removed from the group, and when this peer restarts. A learner that ignores all other members may lead, to make itself a voter.
     /// <para>
     /// The caller guarantees that the voters among these members never run again, and that all peers that ignore any members in this
     /// configuration ignore the same ones. Otherwise the group can have two leaders.
@@ -684,7 +684,7 @@ public sealed partial class RaftNode
     {
         if (members.Contains(Id))
             throw new ArgumentException($"{_config.Name} cannot ignore itself", nameof(members));
-        _group = _group.Ignoring(members);
+        _group = _group.Ignoring(members, heir: _group.Members.Except(members).SequenceEqual([Id]) ? Id : 0);
         if (!IsLeader)
             return;
         TryCommit();

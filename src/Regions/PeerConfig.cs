@@ -14,6 +14,9 @@ internal sealed record PeerConfig
     /// <summary>The settings of the Raft node. The peer sets id, name and listener.</summary>
     public required RaftConfig Raft { get; init; }
 
+    /// <summary>Where the other stores are. All peers of a store share it.</summary>
+    public StoreTopology Topology { get; private init; } = new(0, TimeSpan.MaxValue);
+
     /// <summary>The maximum size of one write, in bytes of keys and values.</summary>
     public int MaxEntryBytes { get; init; } = 8 << 20;
 
@@ -102,4 +105,8 @@ internal sealed record PeerConfig
 
     /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
     public TimeSpan BusyBackoff { get; init; } = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Returns these settings for a store that knows where the others are.</summary>
+    public PeerConfig In(StoreTopology topology) =>
+        this with { Topology = topology, Raft = Raft with { ExtraTicks = () => topology.ExtraTicks } };
 }

@@ -139,7 +139,8 @@ internal static class RegionState
                 onStore.Role = joint ? PeerRole.IncomingVoter : PeerRole.Voter;
                 return null;
             case ConfChangeType.AddLearnerNode when onStore is null:
-                region.Peers.Add(new MetaPeer { Id = peer.Id, StoreId = peer.StoreId, Role = PeerRole.Learner });
+                region.Peers.Add(
+                    new MetaPeer { Id = peer.Id, StoreId = peer.StoreId, Role = PeerRole.Learner, CopiesLeader = peer.CopiesLeader });
                 return null;
             case ConfChangeType.AddLearnerNode when onStore.Id == peer.Id && onStore.Role == PeerRole.Voter:
                 onStore.Role = joint ? PeerRole.DemotingVoter : PeerRole.Learner;
@@ -311,7 +312,7 @@ internal static class RegionState
             ErasedAt = parent.ErasedAt,
         };
         for (var i = 0; i < parent.Peers.Count; i++)
-            part.Peers.Add(new MetaPeer { Id = ids.NewPeerIds[i], StoreId = parent.Peers[i].StoreId, Role = parent.Peers[i].Role });
+            part.Peers.Add(new MetaPeer(parent.Peers[i]) { Id = ids.NewPeerIds[i] });
         return part;
     }
 

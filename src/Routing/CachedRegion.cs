@@ -9,6 +9,9 @@ internal sealed class CachedRegion
 {
     private volatile Peer _target;
 
+    /// <summary>The peers that were asked in vain in this round. Each voter gets its turn before any is asked again.</summary>
+    private volatile ulong[] _tried = [];
+
     private CachedRegion(Region region, ByteString start, ByteString end, Peer target)
     {
         (Region, Start, End) = (region, start, end);
@@ -47,6 +50,7 @@ internal sealed class CachedRegion
     /// <returns>False if the client does not know the new leader as a peer of this region.</returns>
     public bool TrySetLeader(Peer leader)
     {
+        _tried = [];
         if (Region.Peers.FirstOrDefault(p => p.Id == leader.Id) is not { } peer)
             return false;
         _target = peer;
@@ -57,14 +61,19 @@ internal sealed class CachedRegion
     /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests already go to
     /// another peer.
     /// </summary>
-    public void SwitchToNextVoter(Peer asked)
+    /// <param name="siteOf">
+    /// If given, the peer has not answered at all. Its whole site may have failed, so voters in other sites are asked first.
+    /// </param>
+    public void SwitchToNextVoter(Peer asked, Func<ulong, string>? siteOf = null)
     {
         if (_target.Id != asked.Id)
             return;
         var voters = Region.Peers.Where(IsVoter).ToList();
-        var index = voters.FindIndex(p => p.Id == asked.Id);
-        if (voters.Count > 0)
-            _target = voters[(index + 1) % voters.Count];
+        var next = voters.FindIndex(p => p.Id == asked.Id) + 1;
+        var inTurn = voters.Skip(next).Concat(voters.Take(next)).DefaultIfEmpty(asked).ToList();
+        ulong[] tried = [.. _tried, asked.Id];
+        _tried = tried = inTurn.TrueForAll(p => tried.Contains(p.Id)) ? [asked.Id] : tried;
+        _target = inTurn.MinBy(p => (tried.Contains(p.Id), siteOf is not null && siteOf(p.StoreId) == siteOf(asked.StoreId)))!;
     }
 
     private static bool IsVoter(Peer peer) => peer.Role != PeerRole.Learner;

@@ -7,8 +7,7 @@ namespace TiKvActors.Routing;
 internal interface IReplicaChoice
 {
     /// <param name="context">The request's context. Its flags are set to the kind of read that the peer has to perform.</param>
-    /// <param name="isAvoided">Returns whether a store has recently failed to answer.</param>
-    Peer Choose(CachedRegion region, Context context, Func<ulong, bool> isAvoided);
+    Peer Choose(CachedRegion region, Context context, StoreTable stores);
 
     /// <summary>Called when an attempt has failed.</summary>
     void Failed();

@@ -83,7 +83,10 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         call.ThrowIfEnded();
         var request = build();
         var context = request.Context ??= NewContext();
-        var peer = replicas?.Choose(region, context, _stores.IsSilent) ?? region.Target;
+        // The choice needs the sites of the stores, which come with their addresses.
+        if (replicas is not null)
+            await _stores.AddressOfAsync(call, region.Target.StoreId).ConfigureAwait(false);
+        var peer = replicas?.Choose(region, context, _stores) ?? region.Target;
         if (await _stores.AddressOfAsync(call, peer.StoreId).ConfigureAwait(false) is not { } address)
         {
             await OnNoAddressAsync(call, region, peer).ConfigureAwait(false);
@@ -95,7 +98,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         using var attempt = call.StartAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
-        var delivery = new Delivery();
+        var (delivery, sentAt) = (new Delivery(), environment.Time.GetTimestamp());
         IRegionResponse response;
         try
         {
@@ -109,6 +112,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             return null;
         }
 
+        if (replicas is not null)
+            _stores.NoteAnswer(peer.StoreId, environment.Time.GetElapsedTime(sentAt));
         if (response.RegionError is { } error)
         {
             await OnRegionErrorAsync(call, error, region, peer).ConfigureAwait(false);
@@ -189,7 +194,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             call.Failed(Problem.NoLeader, text);
         _stores.MarkSilent(peer.StoreId);
         // Before LostAnswer, which ends the call of a write: the next write must not go to the same peer again.
-        region.SwitchToNextVoter(peer);
+        region.SwitchToNextVoter(peer, _stores.SiteOf);
         if (delivery.MayHaveArrived())
             call.RecordLostAnswer(text);
         await call.PauseAsync(BackoffKind.Unreachable).ConfigureAwait(false);

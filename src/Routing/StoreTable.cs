@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Routing;
 
-/// <summary>The addresses of the stores, as PD returns them. Thread-safe.</summary>
+/// <summary>The addresses and sites of the stores, as PD returns them. Thread-safe.</summary>
 internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 {
     /// <summary>How long replica reads avoid a store that did not answer. The leaders can answer these reads, too.</summary>
@@ -13,6 +13,10 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 
     /// <summary>The times when stores last did not answer.</summary>
     private readonly ConcurrentDictionary<ulong, long> _silences = new();
+    private readonly ConcurrentDictionary<ulong, string> _sites = new();
+
+    /// <summary>The shortest time in which a store of each site has answered.</summary>
+    private readonly ConcurrentDictionary<string, TimeSpan> _roundTrips = new();
     private readonly LoadGate _loads = new(environment);
     private int _refreshing;
 
@@ -35,6 +39,18 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
             _ = RefreshAsync();
     }
 
+    /// <summary>Returns the store's site; empty if it has none, or is not known yet.</summary>
+    public string SiteOf(ulong storeId) => _sites.GetValueOrDefault(storeId, "");
+
+    /// <summary>Returns the round trip to the store's site; zero if none of its stores has been asked yet.</summary>
+    public TimeSpan RoundTripTo(ulong storeId) => _roundTrips.GetValueOrDefault(SiteOf(storeId));
+
+    public void NoteAnswer(ulong storeId, TimeSpan after)
+    {
+        if (!_roundTrips.TryGetValue(SiteOf(storeId), out var shortest) || after < shortest)
+            _roundTrips[SiteOf(storeId)] = after;
+    }
+
     public void MarkSilent(ulong storeId) => _silences[storeId] = environment.Time.GetTimestamp();
 
     public bool IsSilent(ulong storeId) =>
@@ -48,7 +64,7 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
         var response = await pd.AskAsync<GetAllStoresResponse>(call, () => new GetAllStoresRequest { ExcludeTombstoneStores = true })
             .ConfigureAwait(false);
         foreach (var store in response.Stores)
-            _addresses[store.Id] = store.Address;
+            (_sites[store.Id], _addresses[store.Id]) = (Protocol.Sites.Of(store.Labels), store.Address);
         return _addresses.GetValueOrDefault(storeId);
     }
 

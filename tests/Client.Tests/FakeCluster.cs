@@ -226,7 +226,15 @@ internal sealed partial class FakeCluster : ITransport
                 return new GetAllStoresResponse
                 {
                     Header = header,
-                    Stores = { Enumerable.Range(1, 3).Select(i => new Store { Id = (ulong)i, Address = Addresses[i - 1] }) }
+                    Stores =
+                    {
+                        Enumerable.Range(1, 3).Select(i => new Store
+                        {
+                            Id = (ulong)i,
+                            Address = Addresses[i - 1],
+                            Labels = { new StoreLabel { Key = "zone", Value = $"z{i}" } },
+                        }),
+                    },
                 };
             case GetRegionRequest r:
                 return found(holding(r.RegionKey));

@@ -1,10 +1,10 @@
 using Akka.Configuration;
 using Grpc.Net.Client;
 using TiKvActors.Client;
+using TiKvActors.Host.Playground;
 using TiKvActors.Host.Tests;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Conformance;
 
@@ -108,7 +108,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     /// <summary>Forwards a new port of this machine to a port of a node, and returns the new port.</summary>
     private int Map(int port)
     {
-        _relays.Add(new StoreRelay(new Network(), store: 1, _offset + port, (_, _) => null));
+        _relays.Add(new StoreRelay(new Network(), store: 1, _offset + port, _ => Task.FromResult<Party?>(null)));
         return _relays[^1].Port;
     }
 

@@ -82,7 +82,8 @@ public sealed class DiskTests
         using var disk = new Tmpfs("1536m");
         using var folder = new TemporaryDirectory();
         File.WriteAllText(
-            folder.File("disk.conf"), "akka.loglevel = INFO\ntikv.disk { reserve = 768 MiB, check-interval = 100ms, reclaim-interval = 2s }");
+            folder.File("disk.conf"),
+            "akka.loglevel = INFO\ntikv.disk { reserve = 768 MiB, check-interval = 100ms, reclaim-interval = 2s }");
         await using var playground = await PlaygroundProcess.StartAsync(
             $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"", PlaygroundProcess.FreePortOffset(), null);
         await using var tikv = await TikvClient.ConnectAsync(

@@ -108,6 +108,37 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     }
 
     [Fact]
+    public async Task Learners_in_a_second_site_take_over_when_all_voters_are_lost()
+    {
+        await using var cluster = NewCluster(4);
+        await Task.WhenAll(Enumerable.Range(0, 4).Select(n => cluster.Launch(n, n switch
+        {
+            2 => "--site b",
+            3 => "--site a --role store",
+            _ => "--site a",
+        }).ReadyAsync()));
+        var stores = await StoreIdsAsync(cluster, 4);
+        var before = await FillAsync(cluster.Endpoints);
+        Assert.Contains("could stop PD and", await cluster.RunAsync("ctl", "site", "set", "a", "b", "--survive", "node"));
+        await using (var tikv = await TikvClient.ConnectAsync(cluster.Endpoints))
+        {
+            await Eventually.TrueAsync(
+                async () => (await tikv.Admin.CheckRegionsAsync()).Problems
+                    .All(p => p.Regions == 0 || p.Problem == Protocol.RegionProblem.EmptyRegion),
+                "the learners have caught up");
+        }
+
+        await StopAsync(cluster, 2);
+        await Task.WhenAll(cluster[0].KillAsync(), cluster[1].KillAsync(), cluster[3].KillAsync());
+        await cluster.RunAsync("ctl", "unsafe", "reset-pd", "--data", DirectoryOf(2), "--yes");
+        cluster.Launch(2, "--site b");
+        var told = await SucceedsAsync(cluster, "ctl", "unsafe", "recover", $"{stores[0]}", $"{stores[1]}", $"{stores[3]}", "--yes");
+        Assert.Contains("A learner's copy takes over", told);
+        Assert.Matches($@"store {stores[0]}: 20\d\d-", told);
+        await AssertIntactAsync(cluster.PdOf(2), before);
+    }
+
+    [Fact]
     public async Task One_PD_goes_on_if_two_survivors_were_reset()
     {
         await using var cluster = NewCluster(3);
@@ -175,10 +206,11 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     }
 
     /// <summary>Repeats a command that PD refuses until a store has been silent for long enough.</summary>
-    private static async Task SucceedsAsync(ServerCluster cluster, params string[] arguments)
+    private static async Task<string> SucceedsAsync(ServerCluster cluster, params string[] arguments)
     {
         var last = (ExitCode: 0, Output: "", Error: "");
         await Eventually.TrueAsync(async () => (last = await cluster.TryAsync(arguments)).ExitCode == 0, () => last.Error);
+        return last.Error;
     }
 
     /// <returns>The id of each node's store; 0 for a node without one.</returns>

@@ -1,4 +1,4 @@
-using TiKvActors.Host.Commands;
+using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Tests;
 

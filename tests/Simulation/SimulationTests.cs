@@ -72,6 +72,23 @@ public class SimulationTests
         Assert.True(coverage["splits by size"] > 10, $"{coverage}");
     }
 
+    [Theory]
+    [InlineData("stores")]
+    [InlineData("merges")]
+    public void Simulation_of_sites_finds_no_violation(string name)
+    {
+        var level = SimLevel.Of(name);
+        var coverage = new Coverage();
+        for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
+        {
+            var result = level.Run(seed, $"{name}-sites", level.DefaultSteps, null);
+            coverage.Add(result.Coverage);
+            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+        }
+
+        Assert.True(coverage["snapshots: pulled within the site"] > 3, $"{coverage}");
+    }
+
     /// <summary>This profile, too, is used only by name.</summary>
     [Fact]
     public void Simulation_of_imports_finds_no_violation()

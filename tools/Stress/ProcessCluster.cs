@@ -21,6 +21,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
 
     private readonly NodeProcess[] _nodes;
     private readonly int _pds;
+    private readonly SitePlan? _plan;
 
     /// <param name="options">The result of <see cref="Options"/>.</param>
     /// <param name="messages">Receives the output of the processes. Called on any thread.</param>
@@ -28,6 +29,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
     {
         _nodes = [.. Enumerable.Range(1, options.Stores).Select(n => new NodeProcess(n, options.DataDirectory!, options, messages))];
         _pds = options.Pds;
+        _plan = options.Sites?.Plan;
     }
 
     public IReadOnlyList<NodeProcess> Nodes => _nodes;
@@ -45,6 +47,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
         PortOffset = FreePortOffset(stores),
         HasManagement = false,
     };
+
+    public static PlaygroundOptions OverSites(string root, SiteLayout sites) =>
+        Options(root, sites.Stores, sites.Pds) with { Sites = sites };
 
     /// <param name="options">The result of <see cref="Options"/>.</param>
     /// <returns>The cluster, once it serves.</returns>
@@ -71,6 +76,11 @@ internal sealed class ProcessCluster : IAsyncDisposable
         await Task.WhenAll(_nodes.Select(n => n.StartAsync())).WaitAsync(cancellation);
         await Task.WhenAll(_nodes.Select(n => n.ClientsServedAsync())).WaitAsync(_patience, cancellation);
         await ServesAsync(cancellation);
+        if (_plan is null)
+            return;
+        await using var client = await ConnectAsync(new TikvClientOptions { CallTimeout = _patience }, cancellation);
+        await client.Admin.Sites.SetAsync(_plan, cancellation);
+        await SiteProgress.WaitAsync(client.Admin, _plan, _patience, null, cancellation);
     }
 
     /// <summary>Waits until a linearizable read of every region succeeds.</summary>

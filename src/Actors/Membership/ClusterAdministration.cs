@@ -49,8 +49,7 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
     public static ClusterStateResponse State(Cluster cluster)
     {
         var state = cluster.State;
-        var pd = state.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(PdSingleton.Role))
-            .Order(Member.AgeOrdering).FirstOrDefault();
+        var pd = PdSingleton.NodeOf(PdSite.Get(cluster.System).Current, state);
         return new ClusterStateResponse
         {
             Self = Describe(cluster.SelfMember, state),

@@ -51,7 +51,9 @@ internal sealed partial class MetaGroup
     /// <summary>The group's rows as read from one snapshot.</summary>
     /// <param name="Region">The configuration; null if this member has no data yet or was removed.</param>
     /// <param name="LastPdEvent">The number of the last event in PD's journal.</param>
-    private sealed record RowsRead(Region? Region, MetaMemberBook? Book, ulong ClusterId = 0, long LastPdEvent = 0);
+    /// <param name="PdSites">See <see cref="PdSiteRecord.Read"/>.</param>
+    private sealed record RowsRead(
+        Region? Region, MetaMemberBook? Book, ulong ClusterId = 0, long LastPdEvent = 0, IReadOnlyList<string>? PdSites = null);
 
     private sealed record HelloAnswered(ulong MemberId, IActorRef Sender, MetaHelloResponse? Response);
 
@@ -87,6 +89,7 @@ internal sealed partial class MetaGroup
     private MemberView? _view;
 
     private TimeSpan _leaderSince;
+    private PdSiteAnnouncer? _announcer;
 
     private long _step;
     private TimeSpan? _stepDeadline;
@@ -148,10 +151,10 @@ internal sealed partial class MetaGroup
         var view = new MetaSnapshotView(snapshot);
         var cluster = ClusterRecord.ReadId(view);
         var lastPdEvent = MetaQueries.Answer(_lastPdEvent, view).HighestSequenceNr;
-        if (MetaRecords.Read(view, MemberTable.Record) is not { } record)
-            return new RowsRead(state.Region, null, cluster, lastPdEvent);
-        var table = MetaMemberTable.Parser.ParseFrom(record.Value);
-        return new RowsRead(state.Region, new MetaMemberBook { Revision = record.Revision, Table = table }, cluster, lastPdEvent);
+        var book = MetaRecords.Read(view, MemberTable.Record) is { } record
+            ? new MetaMemberBook { Revision = record.Revision, Table = MetaMemberTable.Parser.ParseFrom(record.Value) }
+            : null;
+        return new RowsRead(state.Region, book, cluster, lastPdEvent, PdSiteRecord.Read(view));
     }
 
     private void OnRows(RowsRead rows)
@@ -437,7 +440,11 @@ internal sealed partial class MetaGroup
 
     private void OnStatus(PeerStatus status)
     {
+        if (status.Term != _status?.Term)
+            _announcer = Context.System.Settings.HasCluster ? new PdSiteAnnouncer(Context.System, _client) : null;
         _status = status;
+        if (_announcer is not null)
+            _services.Topology.SetSites(_announcer.SitesOfMembers());
         if (status.Leader is null)
             TryConfiguredAddresses();
         if (status.Leader?.Id != _self || _rows?.Region is not { } region)
@@ -457,12 +464,15 @@ internal sealed partial class MetaGroup
             status.Region, _self, status.LastIndex,
             status.Followers.ToDictionary(f => f.Id, f => f.MatchIndex),
             _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet());
+        var move = _rows.PdSites is { } sites ? _announcer?.Announce(sites, status, _view, now) : null;
         if (_stepDeadline is { } until && now < until)
             return;
         // Plan only if the table and the configuration were read together and are still current. The epoch in the request keeps the step
         // from being applied to a later configuration.
         if (_rows.Book is { Table: var table } && region.Equals(status.Region) && MemberPlan.Next(table, _view) is { } step)
             ExecuteStep(step, _rows.Book.Revision, status, now);
+        else if (move is not null)
+            ExecuteStep(move, revision: 0, status, now);
     }
 
     private void ExecuteStep(MemberStep step, ulong revision, PeerStatus status, TimeSpan now)

@@ -1,5 +1,6 @@
 using Akka;
 using Akka.Actor;
+using Akka.Cluster;
 using Akka.Event;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Actors.Heat;
@@ -7,6 +8,7 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
@@ -131,9 +133,14 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             return;
         }
 
-        if (_settings.PdEnabled)
-            Context.ActorOf(PdSingleton.Manager(system, PdProps(), Pd.Release.Instance), PdSingleton.ManagerName);
-        Context.ActorOf(PdSingleton.Proxy(system), "pd");
+        string[] sites = _settings.PdEnabled ? ["", Sites.OfRoles(Cluster.Get(system).SelfRoles)] : [];
+        foreach (var site in sites.Distinct())
+        {
+            var seat = PdSeat.Props(site, PdProps(), _settings.Pd.ReleaseTimeout);
+            Context.ActorOf(PdSingleton.Manager(system, site, seat, Pd.Release.Instance), PdSingleton.ManagerName(site));
+        }
+
+        Context.ActorOf(PdRouter.Props(), "pd");
     }
 
     protected override void OnReceive(object message) => Opening(message);

@@ -94,6 +94,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly PdRandom _random;
     private readonly PdState _state;
     private readonly MetaClient _group = MetaClient.Get(Context.System);
+    private readonly PdSiteRecord _sites = new(MetaClient.Get(Context.System));
     private readonly MonotonicClock _clock;
     private readonly TimestampOracle<TimestampCaller> _timestamps;
     private readonly PdEvents _events = new(NodeRecords.Get(Context.System).Events);
@@ -270,6 +271,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
                 SendBackupOrders();
+                _sites.Update(_state.PreferredSites, _clock.Now);
                 _events.NoteStores(_state.StoreConditionsAt(_clock.Now));
                 break;
             case Continue { Rest: var rest }:

@@ -33,6 +33,7 @@ internal sealed class PdMetrics : IDisposable
         (RegionProblem.EmptyRegion, "empty-region-count"),
         (RegionProblem.NoLeader, "no-leader-region-count"),
         (RegionProblem.MisplacedPeer, "misplaced-peer-region-count"),
+        (RegionProblem.MisplacedLeader, "misplaced-leader-region-count"),
         (RegionProblem.DamagedPeer, "damaged-peer-region-count"),
     ];
 

@@ -23,10 +23,16 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     private readonly IActorRef _peer;
     private readonly ActorSelection _source;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly SnapshotWindow _window;
     private SnapshotPull? _pull;
+
+    /// <summary>The number of requests that wait for the rate limit.</summary>
+    private int _paused;
 
     public SnapshotReceiver(StoreServices services, RaftMessage announcement, IActorRef peer, string address)
     {
+        _window = new SnapshotWindow(
+            services.Topology.RoundTripTo(SnapshotPull.SourceOf(announcement)), services.Settings.Snapshot.MaxRate);
         _services = services;
         _announcement = announcement;
         _peer = peer;
@@ -52,13 +58,21 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     {
         switch (message)
         {
+            case SnapshotChunkResponse { Compressed: { } compressed }:
+                if (LinkCompression.Expand(compressed, SnapshotChunkResponse.Parser) is var plain && _pull!.IsFor(plain))
+                    OnChunk(plain);
+                break;
             case SnapshotChunkResponse response when _pull!.IsFor(response):
                 OnChunk(response);
                 break;
             case ReceiveTimeout when _pull!.CountTimeout() is { } silence:
                 Fail(silence);
                 break;
-            case ReceiveTimeout or PauseEnded:
+            case PauseEnded:
+                _paused--;
+                Ask();
+                break;
+            case ReceiveTimeout:
                 Ask();
                 break;
             case StoreMessage.ExpeditePull:
@@ -80,6 +94,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
 
         if (!isNew)
             return;
+        _window.NoteAnswer(response.Chunk, _services.Clock.Now);
         _services.Counters.AddReceivedSnapshotChunk();
         var pause = _pull.IsUrgent ? TimeSpan.Zero : _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
         if (!_pull.IsComplete)
@@ -95,12 +110,23 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     private void AskAfter(TimeSpan pause)
     {
         if (pause == TimeSpan.Zero)
+        {
             Ask();
-        else
-            Timers.StartSingleTimer("pause", PauseEnded.Instance, pause);
+            return;
+        }
+
+        _paused++;
+        Timers.StartSingleTimer(new object(), PauseEnded.Instance, pause);
     }
 
-    private void Ask() => _source.Tell(_pull!.NextRequest(), Self);
+    private void Ask()
+    {
+        foreach (var request in _pull!.TakeRequests(_window.Size - _paused))
+        {
+            _window.NoteRequest(request.Chunk, _services.Clock.Now);
+            _source.Tell(request, Self);
+        }
+    }
 
     private void Fail(string why)
     {

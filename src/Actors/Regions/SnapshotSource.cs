@@ -24,9 +24,12 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     private readonly MonotonicClock _clock;
     private readonly SnapshotSettings _settings;
     private readonly SnapshotRate _rate;
+    private readonly Predicate<ulong> _compresses;
 
-    public SnapshotSource(IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId)
+    public SnapshotSource(
+        IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId, Predicate<ulong> compresses)
     {
+        _compresses = compresses;
         _clock = clock;
         _settings = settings;
         _rate = new SnapshotRate(settings);
@@ -38,8 +41,10 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId) =>
-        Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId));
+    /// <param name="compresses">Returns whether the chunks for a store are compressed.</param>
+    public static Props Props(
+        IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId, Predicate<ulong> compresses) =>
+        Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, compresses));
 
     protected override void PreStart() => Timers.StartPeriodicTimer("drop-idle", DropIdle.Instance, _settings.ChunkTimeout / 2);
 
@@ -53,7 +58,8 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
                 _offers.Make(make.RegionId, make.ToPeer, make.MinIndex, Sender, _clock.Now);
                 break;
             case SnapshotChunkRequest request:
-                Send(_offers.Serve(request, _clock.Now), request.IsUrgent);
+                if (_offers.Serve(request, _clock.Now) is { } chunk)
+                    Send(chunk, request);
                 break;
             case PausedChunk paused:
                 paused.Receiver.Tell(paused.Chunk);
@@ -67,12 +73,14 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         }
     }
 
-    private void Send(SnapshotChunkResponse chunk, bool isUrgent)
+    private void Send(SnapshotChunkResponse chunk, SnapshotChunkRequest request)
     {
-        var pause = isUrgent ? TimeSpan.Zero : _rate.Add(chunk.CalculateSize(), _clock.Now);
+        var pause = request.IsUrgent ? TimeSpan.Zero : _rate.Add(chunk.CalculateSize(), _clock.Now);
+        if (_compresses(request.Header.FromStoreId) && LinkCompression.TryCompress(chunk) is { } compressed)
+            chunk = new SnapshotChunkResponse { Compressed = compressed };
         if (pause == TimeSpan.Zero)
             Sender.Tell(chunk);
         else
-            Timers.StartSingleTimer((Sender, chunk.Chunk), new PausedChunk(chunk, Sender), pause);
+            Timers.StartSingleTimer((Sender, request.Chunk), new PausedChunk(chunk, Sender), pause);
     }
 }

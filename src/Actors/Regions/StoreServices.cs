@@ -50,6 +50,8 @@ internal sealed record StoreServices
 
     public required PeerConfig PeerConfig { get; init; }
 
+    public StoreTopology Topology => PeerConfig.Topology;
+
     public required StoreEngines Engines { get; init; }
 
     public required StorageExtension Storage { get; init; }

@@ -5,6 +5,7 @@ using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
@@ -25,7 +26,15 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         public static readonly TickTimer Instance = new();
     }
 
+    private sealed class NextProbes
+    {
+        public static readonly NextProbes Instance = new();
+    }
+
     private sealed record RestartPeer(PeerStart Start);
+
+    /// <summary>The time between two probes. The score of the network changes every ten seconds, and needs several in that time.</summary>
+    private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
     private readonly HashSet<string> _refusedSenders = [];
@@ -124,6 +133,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         var (clock, engines, slow) = (_node.Clock, _node.Engines, "tikv.dispatchers.slow");
         var queues = new StoreQueues();
+        var topology = new StoreTopology(storeId, _settings.Store.TickInterval);
+        var source = SnapshotSource.Props(
+            engines.Data, clock, _settings.Snapshot, clusterId, storeId, to => _settings.Link.Compresses && topology.IsRemote(to));
         _hashes = new ReplicaHashes(engines.Data, mode, clock);
         var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
         var appliers = Enumerable.Range(1, _settings.Store.Appliers).Select(i => new ApplierInbox(inbox => Context.ActorOf(
@@ -137,7 +149,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ClusterId = clusterId,
             ApiVersion = mode,
             Settings = _settings,
-            PeerConfig = PeerConfig with { StoreId = storeId, Raft = PeerConfig.Raft with { CachedLogShare = _cachedLog } },
+            PeerConfig = (PeerConfig with { StoreId = storeId, Raft = PeerConfig.Raft with { CachedLogShare = _cachedLog } }).In(topology),
             Engines = engines,
             Snapshots = _node.Snapshots,
             Storage = StorageExtension.Get(Context.System),
@@ -158,8 +170,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
             SlowWorker = _slowWorker,
             Measurer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "measurer"),
-            SnapshotSource = Context.ActorOf(
-                SnapshotSource.Props(engines.Data, clock, _settings.Snapshot, clusterId, storeId).WithDispatcher(slow), "snapshots"),
+            SnapshotSource = Context.ActorOf(source.WithDispatcher(slow), "snapshots"),
             ReceiveRate = new SnapshotRate(_settings.Snapshot),
             Pd = pd,
             Store = Self,
@@ -177,7 +188,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     private static List<IActorRef> Pool(string name, int count, Props props) =>
         Enumerable.Range(1, count).Select(i => Context.ActorOf(props, $"{name}-{i}")).ToList();
 
-    protected void StartTicks() => Timers.StartPeriodicTimer("tick", TickTimer.Instance, _settings.Store.TickInterval);
+    protected void StartTicks()
+    {
+        Timers.StartPeriodicTimer("tick", TickTimer.Instance, _settings.Store.TickInterval);
+        Timers.StartPeriodicTimer("probes", NextProbes.Instance, _probeInterval);
+    }
 
     // ---- messages
 
@@ -194,6 +209,18 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 return true;
             case TickTimer:
                 Tick();
+                return true;
+            case NextProbes:
+                var probe = new StoreLink.Probe(_services.Clock.Now);
+                foreach (var (otherId, link) in _services.Links)
+                {
+                    _services.Topology.NoteProbe(otherId);
+                    link.Tell(probe);
+                }
+
+                return true;
+            case ActorIdentity { MessageId: long sentAt } answer:
+                OnProbeAnswered(TimeSpan.FromTicks(sentAt), answer.Subject?.Path.Address);
                 return true;
             case TickBarrier.Passed:
                 _isTickUnderWay = false;
@@ -295,6 +322,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         _tickBarrier.Tell(TickBarrier.Passed.Instance);
     }
 
+    private void OnProbeAnswered(TimeSpan sentAt, Address? from)
+    {
+        var (now, address) = (_services.Clock.Now, $"{from?.Host}:{from?.Port}");
+        _services.Network.Answered(sentAt, now);
+        foreach (var (storeId, _) in _services.Addresses.Where(known => known.Value == address && sentAt <= now))
+            _services.Topology.NoteRoundTrip(storeId, now - sentAt);
+    }
+
     private void NoteDamage(StoreMessage.ReplicaDamaged replica)
     {
         if (!_damaged.Add(replica.RegionId, replica.PeerId, replica.Damage))
@@ -331,9 +366,23 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         }
 
         _hibernated.Heard(from, batch.Header.Incarnation, now);
-        foreach (var message in batch.Batch?.Msgs ?? [])
+        foreach (var message in MessagesIn(batch)?.Msgs ?? [])
             _peers.Deliver(message);
         OnSafeTs(batch);
+    }
+
+    private BatchRaftMessage? MessagesIn(StoreRaftBatch batch)
+    {
+        try
+        {
+            return batch.CompressedBatch is { } compressed ? LinkCompression.Expand(compressed, BatchRaftMessage.Parser) : batch.Batch;
+        }
+        catch (InvalidDataException e)
+        {
+            if (IsNewRefusal($"{batch.Header.FromStoreId} {e.Message}"))
+                _log.MessagesRefused(batch.Header.FromStoreId, $"{Sender.Path.Address}", e.Message);
+            return null;
+        }
     }
 
     /// <summary>Returns whether cluster, store and protocol version match. Logs each kind of mismatch once per sender.</summary>
@@ -370,7 +419,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         if (!_services.Links.TryGetValue(storeId, out var link))
         {
             var (witness, name) = (_node.Engines.Witness, NameOf(storeId));
-            var props = StoreLink.Props(HeaderTo(storeId), () => witness.ReportFor(name), _actorName, _settings.Link, _services.Queues)
+            var props = StoreLink
+                .Props(HeaderTo(storeId), () => witness.ReportFor(name), _actorName, _settings.Link, _services.Queues, _services.Topology)
                 .WithDispatcher("tikv.dispatchers.store");
             link = Context.ActorOf(props, $"link-{storeId}");
             _services.Links[storeId] = link;
@@ -401,7 +451,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private void PullSnapshotFor(IActorRef peer, RaftMessage announcement)
     {
-        var fromStore = announcement.FromPeer.StoreId;
+        var fromStore = SnapshotPull.SourceOf(announcement);
         if (_services.Addresses.ContainsKey(fromStore))
             _pulls.Pull(peer, announcement, _services.Clock.Now);
         else
@@ -410,7 +460,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private IActorRef StartReceiver(IActorRef peer, RaftMessage announcement)
     {
-        var address = _services.Addresses[announcement.FromPeer.StoreId];
+        var address = _services.Addresses[SnapshotPull.SourceOf(announcement)];
         return Context.Watch(Context.ActorOf(SnapshotReceiver.Props(_services, announcement, peer, address)));
     }
 

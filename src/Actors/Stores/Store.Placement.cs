@@ -201,6 +201,9 @@ internal sealed partial class Store
             case Heartbeat:
                 SendStoreHeartbeat();
                 AskForStores();
+                // After the loss of other sites, a recovery tells from this file how old the replicas here are.
+                if (_services.Topology.HasRemoteStores)
+                    _node.StoresFile.Write(_node.KnownStores, _slowWorker, Self, _log);
                 if (MustLearnKeyKind)
                     _pd.Tell(new GetClusterIdentityRequest { Header = new RequestHeader() }, Self);
                 AskForSafePoints();
@@ -414,6 +417,8 @@ internal sealed partial class Store
     /// </summary>
     protected override void HeardFrom(ulong storeId, bool isAccepted)
     {
+        if (isAccepted && _services.Addresses.ContainsKey(storeId))
+            _node.StoresFile.HeardAt[storeId] = _services.Clock.UnixMilliseconds;
         var from = Sender.Path.Address;
         if (_senderAddresses.TryGetValue(storeId, out var last) && last.Equals(from))
             return;
@@ -487,6 +492,7 @@ internal sealed partial class Store
 
     private bool LearnAddresses(IReadOnlyList<Protocol.Metapb.Store> stores)
     {
+        _services.Topology.SetSites(stores.DistinctBy(s => s.Id).ToDictionary(s => s.Id, s => Sites.Of(s.Labels)));
         var changed = false;
         foreach (var store in stores)
         {

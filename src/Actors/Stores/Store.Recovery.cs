@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
@@ -9,16 +10,21 @@ namespace TiKvActors.Actors.Stores;
 internal sealed partial class Store
 {
     /// <param name="Number">The number of PD's question.</param>
-    private sealed record RegionsRead(ulong Number, IReadOnlyList<Region> Regions);
+    private sealed record RegionsRead(ulong Number, IReadOnlyList<Region> Regions, IReadOnlyDictionary<ulong, ulong> LearnerIndices);
+
+    /// <summary>The regions that a learner here was told to take over, with their epochs then. A new PD must choose the same.</summary>
+    private readonly ConcurrentDictionary<ulong, Protocol.Metapb.RegionEpoch> _inherited = new();
 
     /// <summary>The number of the question that the store is working on; 0 if there is none.</summary>
     private ulong _currentRecoveryRequest;
 
     private void OnRecovery(StorePeersResponse wanted)
     {
+        foreach (var region in wanted.Regions.Where(r => r.IsHeir))
+            _inherited[region.RegionId] = region.Epoch;
         foreach (var region in wanted.Regions)
             _services.Router.Find(region.RegionId)
-                ?.Tell(new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion), Self);
+                ?.Tell(new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion, region.IsHeir), Self);
         foreach (var peer in wanted.GivenUp)
             _services.Router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), Self);
         foreach (var region in wanted.Created)
@@ -27,9 +33,16 @@ internal sealed partial class Store
         if (wanted.Number == 0 || wanted.Number == _currentRecoveryRequest)
             return;
         _currentRecoveryRequest = wanted.Number;
-        var engine = _services.Engines.Data;
-        _slowWorker.Tell(
-            new SlowWorker.Run("reading the regions for PD", () => new RegionsRead(wanted.Number, PeerStates.RegionsIn(engine))), Self);
+        var (engine, storeId) = (_services.Engines.Data, _services.StoreId);
+        _slowWorker.Tell(new SlowWorker.Run("reading the regions for PD", () =>
+        {
+            var regions = PeerStates.RegionsIn(engine);
+            var indices = regions.Where(r => r.Peers.Any(p => p.StoreId == storeId && p.Role == Protocol.Metapb.PeerRole.Learner))
+                .ToDictionary(r => r.Id, r => r.RegionEpoch.Equals(_inherited.GetValueOrDefault(r.Id))
+                    ? ulong.MaxValue
+                    : engine.ReadApplyState(r.Id)?.AppliedIndex ?? 0);
+            return new RegionsRead(wanted.Number, regions, indices);
+        }), Self);
     }
 
     /// <summary>Sends the regions in messages of limited size. A store without regions sends an empty one.</summary>
@@ -44,6 +57,8 @@ internal sealed partial class Store
                 Header = PdHeader(),
                 Number = read.Number,
                 Regions = { read.Regions.Skip(sent).Take(MaxHeartbeats) },
+                LearnerIndices = { read.LearnerIndices.Skip(sent).Take(MaxHeartbeats).ToDictionary() },
+                HeardAt = { _node.StoresFile.HeardAt },
                 Total = (uint)read.Regions.Count,
             }, Self);
         }

@@ -95,7 +95,6 @@ internal sealed partial class Store : PeerSupervisor
         BeginRegistration();
         _node.Engines.Data.Damaged.PipeTo(Self, success: _ => Heartbeat.Instance);
         BeginRounds();
-        BeginProbes();
     }
 
     private void Serving(object message)
@@ -112,7 +111,7 @@ internal sealed partial class Store : PeerSupervisor
                 _lockCleaner.Forward(message);
                 break;
             default:
-                if (!OnPeerMessage(message) && !OnRound(message) && !OnProbe(message) && !OnPlacement(message))
+                if (!OnPeerMessage(message) && !OnRound(message) && !OnPlacement(message))
                     Unhandled(message);
                 break;
         }

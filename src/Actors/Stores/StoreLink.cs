@@ -4,6 +4,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Regions;
 using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
@@ -46,15 +47,19 @@ internal sealed class StoreLink : UntypedActor
     private readonly string _actorName;
     private readonly LinkSettings _settings;
     private readonly StoreQueues _queues;
+    private readonly StoreTopology _topology;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private string? _address;
     private ActorSelection? _store;
     private bool _flushing;
     private long _dropped;
 
-    public StoreLink(StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues)
+    public StoreLink(
+        StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues,
+        StoreTopology topology)
     {
         _queues = queues;
+        _topology = topology;
         _header = header;
         _report = report;
         _actorName = actorName;
@@ -64,8 +69,9 @@ internal sealed class StoreLink : UntypedActor
     /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
     /// <param name="queues">Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.</param>
     public static Props Props(
-        StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues) =>
-        Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues));
+        StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues,
+        StoreTopology topology) =>
+        Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues, topology));
 
     protected override void OnReceive(object message)
     {
@@ -163,7 +169,9 @@ internal sealed class StoreLink : UntypedActor
             }
 
             _queues.Linking.Leave(batch.Msgs.Count);
-            Send(new StoreRaftBatch { Batch = batch });
+            Send(_settings.Compresses && _topology.IsRemote(_header.ToStoreId) && LinkCompression.TryCompress(batch) is { } compressed
+                ? new StoreRaftBatch { CompressedBatch = compressed }
+                : new StoreRaftBatch { Batch = batch });
         }
     }
 

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>
 /// Keeps the addresses of the other stores, as PD last reported them, so that a store finds its peers without PD. They are in the file
-/// <c>stores</c> of the data directory (a <see cref="PlacementSnapshot"/> with only the stores). The file is only a hint, so it is always
+/// <c>stores</c> of the data directory (a <see cref="KnownStores"/> message). The file is only a hint, so it is always
 /// replaced as a whole and not synced.
 /// </summary>
 internal sealed class StoresFile
@@ -28,6 +28,9 @@ internal sealed class StoresFile
     /// </summary>
     public Exception? Damage { get; }
 
+    /// <summary>When this store last heard from each other one, in milliseconds since 1970 UTC. Only the store's actor uses it.</summary>
+    public Dictionary<ulong, long> HeardAt { get; private init; } = [];
+
     private sealed class Written
     {
         public static readonly Written Instance = new();
@@ -43,7 +46,8 @@ internal sealed class StoresFile
         var bytes = File.ReadAllBytes(file);
         try
         {
-            return new StoresFile(file, [.. PlacementSnapshot.Parser.Parse(bytes).Stores]);
+            var known = KnownStores.Parser.Parse(bytes);
+            return new StoresFile(file, [.. known.Stores]) { HeardAt = new(known.HeardAt) };
         }
         catch (InvalidDataException e)
         {
@@ -56,7 +60,7 @@ internal sealed class StoresFile
 
     public void Write(IReadOnlyList<Protocol.Metapb.Store> stores, IActorRef slowWorker, IActorRef sender, ILoggingAdapter log)
     {
-        var bytes = new PlacementSnapshot { Stores = { stores } }.ToByteArray();
+        var bytes = new KnownStores { Stores = { stores }, HeardAt = { HeardAt } }.ToByteArray();
         slowWorker.Tell(new SlowWorker.Run("writing the table of stores", () =>
         {
             try

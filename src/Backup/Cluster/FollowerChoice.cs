@@ -16,10 +16,10 @@ internal sealed class FollowerChoice(Func<double> random) : IReplicaChoice
     private ulong _storeId;
     private int _failures;
 
-    public Peer Choose(CachedRegion region, Context context, Func<ulong, bool> isAvoided)
+    public Peer Choose(CachedRegion region, Context context, StoreTable stores)
     {
         var usable = region.Region.Peers
-            .Where(p => _failures < MaxFailures && p.Role != PeerRole.Learner && !isAvoided(p.StoreId)).ToList();
+            .Where(p => _failures < MaxFailures && p.Role != PeerRole.Learner && !stores.IsSilent(p.StoreId)).ToList();
         var chosen = usable.Find(p => p.StoreId == _storeId)
             ?? usable.Where(p => p.Id != region.Target.Id).MinBy(_ => random())
             ?? region.Target;

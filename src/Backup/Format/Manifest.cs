@@ -21,6 +21,11 @@ internal sealed record Content(
     IReadOnlyList<SavedKeyspace> Keyspaces, IReadOnlyDictionary<string, string> Settings, IReadOnlyList<PlacementRule> PlacementRules,
     IReadOnlyList<Section> Sections)
 {
+    public IReadOnlyList<RuleGroup> RuleGroups { get; init; } = [];
+
+    /// <summary>Whether the cluster's default placement rule was removed.</summary>
+    public bool LacksDefaultRule { get; init; }
+
     public IEnumerable<DataFile> AllFiles() => Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
 }
 
@@ -76,6 +81,6 @@ internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncryp
         IsEncrypted = IsEncrypted,
         Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
         Settings = Content?.Settings ?? new Dictionary<string, string>(),
-        PlacementRules = Content?.PlacementRules.Select(rule => rule.Id).ToList() ?? [],
+        PlacementRules = Content?.PlacementRules.Select(rule => rule.Name).ToList() ?? [],
     };
 }

@@ -27,6 +27,7 @@ internal static class ManifestCodec
             new AsText<ulong>(n => n.ToString(CultureInfo.InvariantCulture), text => ulong.Parse(text, CultureInfo.InvariantCulture)),
             new AsText<ByteString>(bytes => Convert.ToHexStringLower(bytes.Span), text => ByteString.CopyFrom(Convert.FromHexString(text))),
             new AsText<PlacementRule>(JsonFormatter.Default.Format, PlacementRule.Parser.ParseJson),
+            new AsText<RuleGroup>(JsonFormatter.Default.Format, RuleGroup.Parser.ParseJson),
         },
     };
 

@@ -37,8 +37,12 @@ internal static class BackupPlan
             new Summary(cluster.Admin.ClusterId, (TikvApiVersion)cluster.ApiVersion, ScopeOf(only, options), timestamp),
             new Content(
                 keyspaces, settings.Where(s => s.Value != s.InitialValue).ToDictionary(s => s.Name, s => s.Value),
-                [.. rules.Skip(1).Select(rule => rule.Status.Rule)],
-                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))]));
+                [.. rules.Select(rule => rule.Status.Rule).Where(rule => !rule.IsDefault)],
+                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))])
+            {
+                RuleGroups = await cluster.Admin.ListRuleGroupsAsync(cancellation),
+                LacksDefaultRule = rules.All(rule => rule.Status.Rule.Name != Protocol.PlacementRule.DefaultId),
+            });
     }
 
     public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;

@@ -143,13 +143,18 @@ internal sealed class RestoreJob
                 await _cluster.Admin.ChangeSettingAsync(setting.Name, value, cancellationToken: cancellation);
         }
 
+        var changes = _content.RuleGroups.Select(group => new PlacementRuleChanged { Group = group }).ToList();
+        if (_content.LacksDefaultRule)
+            changes.Add(new PlacementRuleChanged { Rule = PlacementRule.NewDefault(), Removed = true });
         foreach (var saved in _content.PlacementRules)
         {
             if (FindPlaceOf(saved) is { } rule)
-                await _cluster.Admin.SetPlacementRuleAsync(rule, cancellation);
+                changes.Add(new PlacementRuleChanged { Rule = rule });
             else
                 _options.OnNotice?.Invoke($"placement rule {saved.Id} is left out, because it is not within one restored keyspace");
         }
+
+        await _cluster.Admin.ChangePlacementRulesAsync(changes, cancellation);
     }
 
     /// <summary>Returns a rule for the same keys in the cluster; null if they aren't restored, or are no longer one range.</summary>

@@ -20,7 +20,13 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// </summary>
     private const int MaxRefusedRounds = 4;
 
+    private static readonly TimeSpan _followInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>A slower answer may have been forwarded from another site.</summary>
+    private static readonly TimeSpan _nearAnswer = TimeSpan.FromMilliseconds(10);
+
     private volatile string _current = endpoints[0].ToString();
+    private long _followedAt = environment.Time.GetTimestamp();
 
     /// <summary>The id of the cluster; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
     public ulong ClusterId { get; private set; }
@@ -97,7 +103,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         for (var silent = 0; ;)
         {
             call.ThrowIfEnded();
-            var address = _current;
+            var (address, askedAt) = (_current, environment.Time.GetTimestamp());
             var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
             switch (answer.Response)
             {
@@ -115,6 +121,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                         await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
                     break;
                 case { Header.Error: null } response:
+                    if (endpoints.Count > 1 && environment.Time.GetElapsedTime(askedAt) > _nearAnswer)
+                        _ = FollowPdAsync(address);
                     return response;
                 case { Header.Error.Type: ErrorType.NotBootstrapped } waiting:
                     call.Failed(Problem.NotBootstrapped, waiting.Header.Error.Message);
@@ -141,6 +149,33 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
 
         Interlocked.CompareExchange(ref _current, next, asked);
+    }
+
+    /// <summary>
+    /// Changes to the endpoint on whose node PD runs by now. The old one would go on forwarding requests without an error.
+    /// </summary>
+    private async Task FollowPdAsync(string asked)
+    {
+        var (last, now) = (Volatile.Read(ref _followedAt), environment.Time.GetTimestamp());
+        if (environment.Time.GetElapsedTime(last, now) < _followInterval || Interlocked.CompareExchange(ref _followedAt, now, last) != last)
+            return;
+        var timeout = environment.Options.PdAttemptTimeout;
+        var call = new Call(new Operation("looking for PD"), CallKind.Read, timeout, environment, CancellationToken.None);
+        try
+        {
+            // This client may be unable to reach that node.
+            if (await FindAsync(asked).ConfigureAwait(false) is { } leader && leader != asked
+                && await FindAsync(leader).ConfigureAwait(false) == leader)
+                Interlocked.CompareExchange(ref _current, leader, asked);
+        }
+        catch (Exception e) when (e is TikvException or ObjectDisposedException)
+        {
+            // The present endpoint works, or the client has been closed.
+        }
+
+        async Task<string?> FindAsync(string address) => ListedAddressOf(
+            (await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), timeout).ConfigureAwait(false))
+                .Response?.LeaderUrl ?? "");
     }
 
     /// <returns>HOST:PORT of the leader; null if this PD does not know it.</returns>

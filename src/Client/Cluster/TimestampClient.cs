@@ -12,6 +12,8 @@ namespace TiKvActors.Client.Cluster;
 /// </summary>
 internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
 {
+    private static readonly TimeSpan _maxReadingAge = TimeSpan.FromSeconds(1);
+
     private readonly Lock _lock = new();
     private List<Waiter> _waiting = [];
     private bool _isAsking;
@@ -44,6 +46,23 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
             callers.AddSender(() => _ = ServeAsync());
         return waiter.Task;
     }
+
+    /// <summary>
+    /// Returns the timestamp of a moment that is <paramref name="age"/> ago. Doesn't wait for PD if it has answered since that moment,
+    /// and asks it now and then so that this stays true.
+    /// </summary>
+    public async ValueTask<ulong> GetPastAsync(TimeSpan age, Call call)
+    {
+        var (latest, past) = (_latest, (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0));
+        if (latest is null || environment.Time.GetElapsedTime(latest.At) is var since && since >= age)
+            return await GetAsync(1, call).ConfigureAwait(false) - past;
+        if ((since > age / 2 || since > _maxReadingAge) && !Volatile.Read(ref _isAsking))
+            _ = RefreshAsync(call);
+        return (ulong)TimestampLayout.Compose(latest.Physical + (long)since.TotalMilliseconds, 0) - past;
+    }
+
+    /// <summary>A failure is no error: once the last answer is too old, callers wait for PD themselves.</summary>
+    private async Task RefreshAsync(Call call) => await ((Task)GetAsync(1, call)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Sends requests as long as callers are waiting. An exception is passed to the callers of the request that failed.</summary>
     private async Task ServeAsync()

@@ -80,6 +80,9 @@ internal sealed class TxnCluster
         return (ulong)Math.Min(Math.Max(0, age) + Math.Ceiling(ttl.TotalMilliseconds), RequestLimits.MaxLockTtl.TotalMilliseconds);
     }
 
+    /// <inheritdoc cref="TimestampClient.GetPastAsync"/>
+    public ValueTask<ulong> PastTimestampAsync(TimeSpan age, Call call) => _connection.Timestamps.GetPastAsync(age, call);
+
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public ByteString RequestKey(TikvBytes key) =>
         RequestLimits.CheckKey(key.Span) is { } complaint ? throw new InvalidRequestException(complaint) : Keys.ToRequestKey(key.Span);

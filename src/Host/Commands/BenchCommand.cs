@@ -84,6 +84,7 @@ internal static partial class BenchCommand
             ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
             ScriptCommand.Create("bench stops", "Measure how long clients wait when a node stops, or when a region changes"),
             ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
+            ScriptCommand.Create("bench sites", "Measure latencies and failovers of a cluster over three sites"),
             ScriptCommand.Create("bench etcd", "Compare the speed with that of etcd"),
         };
     }

@@ -22,6 +22,7 @@ internal static class CtlCommand
             SchedulerCommand.Create(_common, _keys),
             ConfigCommand.Create(_common),
             LogLevelCommand.Create(_common),
+            new SiteCommand(_common).Create(),
             new PlacementCommand(_common, _keys).Create(),
             TimestampCommand.Create(_common),
             GcCommand.Create(_common),

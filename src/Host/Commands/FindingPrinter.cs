@@ -43,6 +43,8 @@ internal static class FindingPrinter
             }
         }
 
+        PrintSurvival(report, output);
+
         // Words stay whole even if they are too long, so that the name of a page can be copied.
         void PrintWrapped(string text)
         {
@@ -59,6 +61,24 @@ internal static class FindingPrinter
         }
     }
 
+    /// <summary>Prints which further failures the cluster would survive, after an empty line.</summary>
+    public static void PrintSurvival(ClusterReport report, Output output)
+    {
+        if (report.Survival.Count > 0)
+            output.Line("\nRight now, the loss of");
+        foreach (var outcome in report.Survival)
+            output.Line($"    {outcome.Failure,-14} {(outcome.Stops.Length == 0 ? "would stop nothing" : $"could stop {outcome.Stops}")}");
+    }
+
+    /// <summary>Writes the property <c>survives</c>.</summary>
+    public static void WriteSurvival(Utf8JsonWriter json, ClusterReport report)
+    {
+        json.WriteStartObject("survives");
+        foreach (var outcome in report.Survival)
+            json.WriteBoolean(outcome.Failure, outcome.Stops.Length == 0);
+        json.WriteEndObject();
+    }
+
     /// <summary>Writes the health of the cluster, the result of each check, and the findings as one object.</summary>
     public static void Write(Utf8JsonWriter json, ClusterReport report)
     {
@@ -69,6 +89,7 @@ internal static class FindingPrinter
             json.WriteString(check, ResultOf(report, check).Result);
         json.WriteEndObject();
         Write(json, report.Findings);
+        WriteSurvival(json, report);
         json.WriteEndObject();
     }
 

@@ -1,9 +1,7 @@
 using System.CommandLine;
-using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Host.Commands;
 
@@ -22,7 +20,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     {
         var command = new Command(
             "show",
-            "Show the placement rules, and the stores that they allow\n\nThe rule 'default' counts where there is no other.\n\n"
+            "Show the placement rules, and the stores that they allow\n\nThey are in the order in which they apply.\n\n"
                 + "Example: ./tkv ctl placement show");
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
         {
@@ -35,10 +33,10 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             }
 
             output.Table(
-                ["rule", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
+                ["rule", "index", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
                 rules.Select(r => new[]
                 {
-                    r.Status.Rule.Id, RegionPrinter.Keyspace(r.Range),
+                    r.Status.Rule.Name, Place(r.Status), RegionPrinter.Keyspace(r.Range),
                     RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
                     RegionPrinter.Boundary(r.Range.EndKey, "last", bytes => keys.Format(parsed, bytes)), Replicas(r.Status),
                     r.Status.Stores.Length == 0 ? "-" : r.Status.Stores, string.Join(", ", r.Status.StoreIds),
@@ -49,19 +47,31 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
 
     private Command Set()
     {
-        var id = new Argument<string>("RULE") { Description = "Id of the rule; a rule with the same id is replaced" };
+        var id = new Argument<string>("RULE") { Description = "ID or GROUP/ID; a rule with the same name is replaced" };
         var start = new Option<string?>("--start") { Description = "First key of the range (default: all keys)", HelpName = "KEY" };
         var end = new Option<string?>("--end") { Description = "End of the range, exclusive", HelpName = "KEY" };
         var txn = new Option<bool>("--txn") { Description = "The range has transactional keys instead of raw keys" };
         var role = new Option<string>("--role")
         {
-            Description = "Kind of the replicas; learners only copy the data",
+            Description = "Kind of the replicas; followers vote but should not lead, and learners only copy the data",
             DefaultValueFactory = _ => "voter",
         };
-        role.AcceptOnlyFromAmong("voter", "learner");
+        role.AcceptOnlyFromAmong([.. PlacementRule.RoleNames]);
+        var index = new Option<int>("--index") { Description = "Place of the rule in its group (default: 0)", HelpName = "N" };
+        var overrides = new Option<bool>("--override") { Description = "Cancel the earlier rules of the group in this range" };
+        var locations = new Option<string?>("--location-labels")
+        {
+            Description = "Labels by which these replicas should be far apart, the largest unit first (default: PD's setting)",
+            HelpName = "KEY[,...]",
+        };
+        var isolation = new Option<string?>("--isolation-level")
+        {
+            Description = "Location label in which these replicas must differ",
+            HelpName = "KEY",
+        };
         var count = new Option<int?>("--count")
         {
-            Description = "Number of these replicas (default: max-replicas voters, or 1 learner)",
+            Description = "Number of these replicas (default: max-replicas voters, or 1 of any other role)",
             HelpName = "N",
         };
         count.Validators.Add(result =>
@@ -79,18 +89,24 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "set",
             "Say how many replicas a key range has, and on which stores; PD moves them at once\n\n"
-                + "If several rules with the same role contain a key, the one with the narrowest range counts.\n\n"
+                + "Of the rules without a group, the one with the narrowest range counts, for voters and for learners separately.\n"
+                + "Rules with a group add up, as in TiKV's PD. The default rule is in the group pd. See also: ./tkv ctl site\n\n"
                 + "Example: ./tkv ctl placement set orders --start order: --end 'order;' --count 5\n"
                 + "Example: ./tkv ctl placement set fast --start cart: --end 'cart;' --in disk=ssd\n"
-                + "Example: ./tkv ctl placement set copy --role learner --in zone=z3") { id, start, end, txn, role, count };
+                + "Example: ./tkv ctl placement set copy --role learner --in zone=z3\n"
+                + "Example: ./tkv ctl placement set pd/far --role follower --count 2 --in zone=z3 --isolation-level host")
+            { id, start, end, txn, role, count, index, overrides, locations, isolation };
         foreach (var (option, _) in constraints)
             command.Add(option);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
         {
-            var rule = new PlacementRule
+            var rule = new PlacementRule(PlacementRule.Named(parsed.GetRequiredValue(id)))
             {
-                Id = parsed.GetRequiredValue(id),
-                Role = parsed.GetValue(role) == "learner" ? PeerRole.Learner : PeerRole.Voter,
+                RoleName = parsed.GetRequiredValue(role),
+                Index = parsed.GetValue(index),
+                Override = parsed.GetValue(overrides),
+                LocationLabels = { (parsed.GetValue(locations) ?? parsed.GetValue(isolation))?.Split(',') ?? [] },
+                IsolationLevel = parsed.GetValue(isolation) ?? "",
             };
             if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
             {
@@ -137,8 +153,12 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         return command;
     }
 
-    private static string Replicas(PlacementRuleStatus status) => string.Create(
-        CultureInfo.InvariantCulture, $"{status.Replicas} {Names.Of(status.Rule.Role)}{(status.Replicas == 1 ? "" : "s")}");
+    private static string Place(PlacementRuleStatus status) =>
+        $"{status.Rule.Index}{(status.IsOverridden ? ", overridden" : status.Rule.Override ? ", overrides" : "")}";
+
+    private static string Replicas(PlacementRuleStatus status) =>
+        $"{status.Replicas} {status.Rule.RoleName}{(status.Replicas == 1 ? "" : "s")}"
+        + (status.Rule.IsolationLevel is { Length: > 0 } level ? $", one per {level}" : "");
 
     private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) => output.JsonLine(json =>
     {
@@ -153,7 +173,12 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
 
         json.WriteString("start", format(info.Range.StartKey));
         json.WriteString("end", format(info.Range.EndKey));
-        json.WriteString("role", Names.Of(rule.Role));
+        json.WriteString("group", rule.Group);
+        json.WriteNumber("index", rule.Index);
+        json.WriteBoolean("override", rule.Override);
+        json.WriteString("locationLabels", string.Join(',', rule.LocationLabels));
+        json.WriteString("isolationLevel", rule.IsolationLevel);
+        json.WriteString("role", rule.RoleName);
         json.WriteNumber("count", status.Replicas);
         json.WriteStartArray("constraints");
         foreach (var constraint in rule.Constraints)

@@ -80,6 +80,8 @@ internal static class PlaygroundCommand
         var command = new Command(
             "playground", "Run a whole cluster on this machine until Ctrl-C\n\nExample: ./tkv playground --demo")
             { demo, tidb, stores, pds, data, ephemeral, api, portOffset, noGrpc, processes, config, set };
+        var sites = new SiteFlags();
+        sites.AddTo(command);
         command.Validators.Add(result =>
         {
             if (result.GetResult(data) != null && result.GetValue(ephemeral))
@@ -93,11 +95,17 @@ internal static class PlaygroundCommand
         {
             var isDemo = parsed.GetValue(demo);
             var directory = parsed.GetValue(data)?.FullName ?? (isDemo || parsed.GetValue(ephemeral) ? null : Path.GetFullPath("data"));
-            var count = parsed.GetValue(stores) ?? (isDemo ? DemoStores : DefaultStores);
+            var layout = sites.Read(parsed);
+            if (layout is not null && ((parsed.GetValue(stores) ?? parsed.GetValue(pds)) is not null || parsed.GetValue(noGrpc)))
+                throw new CommandException(ExitCode.BadUsage, "--sites cannot be used with --stores, --pds or --no-grpc");
+            if (directory is not null)
+                KeepSites(directory, layout);
+            var count = layout?.Stores ?? parsed.GetValue(stores) ?? (isDemo ? DemoStores : DefaultStores);
             var options = new PlaygroundOptions
             {
                 Stores = count,
-                Pds = PdsOf(directory, count, parsed.GetValue(pds)),
+                Pds = PdsOf(directory, count, layout?.Pds ?? parsed.GetValue(pds)),
+                Sites = layout,
                 DataDirectory = directory,
                 // The demo has raw and transactional keys, so the stores must refuse a directory of another mode.
                 ApiMode = isDemo ? "v2" : parsed.GetValue(api),
@@ -109,12 +117,31 @@ internal static class PlaygroundCommand
                 ConfigFile = parsed.GetValue(config)?.FullName,
                 Settings = parsed.GetValue(set) ?? [],
             };
+            if (layout is not null && PlaygroundAddress.GrpcOf(1, options).Common.Tls is not null)
+                throw new CommandException(ExitCode.BadUsage, "--sites cannot be used with TLS, which hides the sender's site");
             var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
             await using var cluster = new PlaygroundCluster(options, output);
             await cluster.RunAsync(Console.In, cancellation);
             return ExitCode.Done;
         });
         return command;
+    }
+
+    /// <summary>Records the sites of a new cluster, and refuses other ones later: its nodes would change their sites and ports.</summary>
+    private static void KeepSites(string directory, SiteLayout? sites)
+    {
+        var file = Path.Combine(directory, "sites");
+        var known = File.Exists(file) ? File.ReadAllText(file) : null;
+        if (known == sites?.Text)
+            return;
+        if (sites is null || Directory.Exists(PlaygroundNode.DirectoryOf(directory, 1)))
+        {
+            throw new CommandException(ExitCode.Failed, $"the cluster in {directory} was created "
+                + $"{(known is null ? "without --sites" : $"with --sites {known}")}: start it that way, or use an empty directory");
+        }
+
+        Directory.CreateDirectory(directory);
+        File.WriteAllText(file, sites.Text);
     }
 
     private static int PdsOf(string? directory, int stores, int? given)
@@ -148,6 +175,8 @@ internal static class PlaygroundCommand
         const string Description = "Run one store of 'tkv playground --processes' (internal)";
         var command = new Command("playground-node", Description)
             { number, stores, pds, data, api, portOffset, publicPorts, management, demo, noGrpc, config, set };
+        var sites = new SiteFlags();
+        sites.AddTo(command);
         command.Hidden = true;
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -157,6 +186,7 @@ internal static class PlaygroundCommand
                 Stores = parsed.GetRequiredValue(stores),
                 Pds = parsed.GetRequiredValue(pds),
                 DataDirectory = root,
+                Sites = sites.Read(parsed),
                 ApiMode = parsed.GetValue(api),
                 PortOffset = parsed.GetValue(portOffset),
                 HasGrpc = !parsed.GetValue(noGrpc),

@@ -12,7 +12,7 @@ internal static class ServerCommand
         Run one node of a cluster, until Ctrl-C or SIGTERM
 
         Environment variables can replace options: TKV_CONFIG, TKV_ROLE, TKV_DATA, TKV_API, TKV_HOST, TKV_ADVERTISE_HOST, TKV_PORT,
-        TKV_SEED.
+        TKV_SEED, TKV_SITE.
         Options override these variables, variables override --set and the --config files, and these override the defaults in hocon/.
 
         Example: three nodes on this machine, each in a terminal of its own
@@ -34,6 +34,11 @@ internal static class ServerCommand
         {
             Description = "Roles of the node: pd, store or both (default: pd,store)",
             HelpName = "pd,store",
+        };
+        var site = new Option<string?>("--site")
+        {
+            Description = "Data centre or zone of the node, in a cluster over several sites; it becomes the label zone (default: none)",
+            HelpName = "NAME",
         };
         var data = new Option<DirectoryInfo?>("--data") { Description = "Data directory (default: ./data)", HelpName = "DIR" };
         var api = new Option<string?>("--api")
@@ -91,7 +96,7 @@ internal static class ServerCommand
         logFormat.AcceptOnlyFromAmong("text", "json");
         var command = new Command("server", Description)
         {
-            config, role, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, logFormat, set,
+            config, role, site, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, logFormat, set,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -104,6 +109,7 @@ internal static class ServerCommand
                 LogFormat = parsed.GetValue(logFormat),
                 Roles = parsed.GetValue(role) ?? SystemText.Variable("TKV_ROLE"),
                 DataDirectory = parsed.GetValue(data)?.FullName ?? SystemText.Variable("TKV_DATA"),
+                Site = parsed.GetValue(site) ?? SystemText.Variable("TKV_SITE"),
                 ApiMode = parsed.GetValue(api) ?? SystemText.Variable("TKV_API"),
                 Host = parsed.GetValue(host) ?? SystemText.Variable("TKV_HOST"),
                 AdvertisedHost = parsed.GetValue(advertiseHost) ?? SystemText.Variable("TKV_ADVERTISE_HOST"),

@@ -30,7 +30,7 @@ internal static class UnsafeCommand
         var command = new Command(
             "recover",
             "Recover regions that lost the majority of their replicas with destroyed stores\n\n"
-                + "The remaining replicas go on alone. Writes that only the destroyed stores had are lost.\n"
+                + "The remaining replicas go on alone, even learners. Writes that only the destroyed stores had are lost.\n"
                 + "The command shows what it would do and asks first. It can be interrupted and repeated.\n"
                 + "It fails if it makes no progress for the time of --timeout.\n\n"
                 + "Example: ./tkv ctl unsafe recover 4 5") { ids, _yes };
@@ -84,7 +84,7 @@ internal static class UnsafeCommand
                 // The recovered regions may have covered some of the ranges.
                 if (lost.Count != told)
                     Show(found, format);
-                await confirm($"{Count(lost.Count, "empty region")} will be created for the keys without any voter.");
+                await confirm($"{Count(lost.Count, "empty region")} will be created for the keys without any replica.");
                 await UntilAsync(
                     isConfirmed: true, fills: true,
                     now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 });
@@ -129,15 +129,28 @@ internal static class UnsafeCommand
                 output.Message($"{Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
                     + "The last writes may be lost:");
                 Show(found.Regions, format);
+                ShowLoss(found);
             }
 
             if (found.LostRanges.Count > 0)
             {
                 output.Message(
-                    $"{Count(found.LostRanges.Count, "key range")} without any voter. The data is lost, even if a learner has a copy. "
+                    $"{Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
                         + "The keys can't be used until they have new regions:");
                 Show(found.LostRanges, format);
             }
+        }
+
+        private void ShowLoss(RegionRecovery found)
+        {
+            var inherited = found.Regions.Count(r => r.Region.Peers.All(
+                p => p.Role == Protocol.Metapb.PeerRole.Learner || found.LastHeard.ContainsKey(p.StoreId)));
+            if (inherited > 0)
+                output.Message($"A learner's copy takes over in {Count(inherited, "region")}, because no voter is left.");
+            output.Message("Writes are lost from about a second before the remaining replicas last heard from their leader's store, "
+                + "or from earlier if they were catching up:");
+            foreach (var (store, time) in found.LastHeard.OrderBy(heard => heard.Key))
+                output.Message($"  store {store}: {time?.ToString("u", CultureInfo.InvariantCulture) ?? "unknown"}");
         }
 
         private void Show(IReadOnlyList<RegionInfo> regions, RegionPrinter.KeyFormat format)

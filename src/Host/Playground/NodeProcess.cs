@@ -158,6 +158,8 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             yield return port.ToString(CultureInfo.InvariantCulture);
         }
 
+        if (options.Sites is { } sites)
+            yield return $"--sites={sites.Text}";
         if (options.HasManagement)
             yield return "--management";
         if (options.IsDemo)

@@ -23,10 +23,12 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private readonly DirectoryInfo? _temporary;
     private readonly List<IPlaygroundNode> _nodes = [];
     private readonly TidbProcess? _tidb;
+    private readonly SiteLinks? _links;
 
     public PlaygroundCluster(PlaygroundOptions options, Output output)
     {
-        _options = options;
+        _links = options.Sites is { } sites ? new SiteLinks(sites, options.PortOffset) : null;
+        _options = _links is null ? options : options with { PublicPorts = _links.Ports };
         _output = output;
         if (options.DataDirectory == null)
             _temporary = Directory.CreateTempSubdirectory("tkv-playground-");
@@ -40,6 +42,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     {
         var watch = Stopwatch.StartNew();
         _tidb?.CheckPorts();
+        _links?.Start();
         await StartAsync();
         var running = _nodes.Where(n => n.IsRunning).ToList();
         await ServingAsync(running, cancellation);
@@ -55,7 +58,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         if (_options.Processes)
             _output.Message("processes: " + string.Join(", ", _nodes.Where(n => n.IsRunning).Select(Describe)));
         Say(Welcome.Hints(_options));
-        var executing = Task.WhenAll(ExecuteCommandsAsync(commands, cancellation), WatchTidbAsync(cancellation));
+        var prompt = new PlaygroundPrompt(_nodes, _links, _options, _output);
+        var executing = Task.WhenAll(prompt.RunAsync(commands, cancellation), WatchTidbAsync(cancellation));
         if (_options.IsDemo)
             await RunDemoAsync(cancellation);
         await executing;
@@ -97,6 +101,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         await Task.WhenAll(_nodes.Select(n => n.StopAsync(handsOver: false)));
         foreach (var node in _nodes.OfType<IDisposable>())
             node.Dispose();
+        if (_links is not null)
+            await _links.DisposeAsync();
         _temporary?.Delete(recursive: true);
     }
 
@@ -191,6 +197,13 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             client.Admin.KeyKind == KeyKind.Transactional
                 ? client.Transactions.ReadCommitted().GetAsync(key, cancellation) : client.Raw.GetAsync(key, cancellation),
             () => MissingAsync("no region's leader has answered a read", running));
+        if (_options.Sites is { Plan: { } plan } && running.Count == _nodes.Count && await client.Admin.Sites.ListAsync(cancellation) is [])
+        {
+            await client.Admin.Sites.SetAsync(plan, cancellation);
+            var left = "";
+            await WaitAsync(
+                SiteProgress.WaitAsync(client.Admin, plan, _startTimeout, now => left = now, cancellation), () => Task.FromResult(left));
+        }
     }
 
     /// <summary>Waits for a step of the start. If that takes long, tells the user now and then what is missing.</summary>
@@ -214,63 +227,5 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         var stores = await Task.WhenAll(
             running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; node {n.Number}: {what}" : ""));
         return ofCluster + string.Concat(stores);
-    }
-
-    /// <summary>
-    /// Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.
-    /// </summary>
-    private async Task ExecuteCommandsAsync(TextReader commands, CancellationToken cancellation)
-    {
-        try
-        {
-            while (await commands.NextLineAsync(cancellation) is { } line)
-                await ExecuteCommandAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries));
-            await Task.Delay(Timeout.Infinite, cancellation);
-        }
-        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
-        {
-            // Ctrl-C or SIGTERM: the normal way to end.
-        }
-    }
-
-    private async Task ExecuteCommandAsync(string[] words)
-    {
-        if (words.Length == 0)
-            return;
-        var number = words is [_, var text] && int.TryParse(text, CultureInfo.InvariantCulture, out var given) ? given : 0;
-        var node = number >= 1 && number <= _nodes.Count ? _nodes[number - 1] : null;
-        if (words[0] is not ("stop" or "start") || node == null)
-        {
-            _output.Message($"tkv: '{string.Join(' ', words)}': enter 'stop N' or 'start N', with N from 1 to {_nodes.Count}");
-            return;
-        }
-
-        try
-        {
-            if (words[0] == "stop")
-            {
-                await node.StopAsync();
-            }
-            else
-            {
-                await node.StartAsync();
-                await node.ClientsServedAsync();
-            }
-
-            var process = node is { IsRunning: true, ProcessId: { } id } ? $" (process {id})" : "";
-            // Name the address, by which the store is found in the lists of the cluster. Its id may differ from its number.
-            _output.Message($"node {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}");
-            // The user has probably opened the console of the first store.
-            if (!node.IsRunning && _nodes.Find(n => n.IsRunning) is { } next && next.Number > node.Number
-                && PlaygroundAddress.ManagementOf(next.Number, _options) is { Enabled: true } console)
-            {
-                _output.Message($"the console is now at {console.Url}");
-            }
-        }
-        catch (Exception e)
-        {
-            // The other stores keep running.
-            _output.Message($"tkv: {Failures.Describe(e).Message}");
-        }
     }
 }

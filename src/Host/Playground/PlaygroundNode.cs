@@ -154,6 +154,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         Members = [.. Enumerable.Range(1, options.Pds).Select(
             n => string.Create(CultureInfo.InvariantCulture, $"{n}@{PlaygroundAddress.Of(n, options)}"))],
         ApiMode = options.ApiMode,
+        Site = options.Sites?.SiteOf(number),
         InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
         ServesClients = options.HasGrpc ? null : false,
         ClientPortOffset = options.PortOffset + number - 1,

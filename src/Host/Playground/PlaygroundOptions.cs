@@ -31,6 +31,9 @@ public sealed record PlaygroundOptions
     /// </summary>
     public IReadOnlyList<int> PublicPorts { get; init; } = [];
 
+    /// <summary>Null if the nodes have no sites.</summary>
+    public SiteLayout? Sites { get; init; }
+
     /// <summary>A HOCON file with settings for every store; null for none.</summary>
     public string? ConfigFile { get; init; }
 

@@ -19,6 +19,8 @@ internal static class Welcome
             rows.Add(("SQL", $"mysql --host {PlaygroundAddress.Host} --port {tidb.Port} --user root --comments test"));
         var ports = Ports([.. running.Select(n => PlaygroundAddress.PublicPortOf(n, options))]);
         rows.Add(("Nodes", $"{PlaygroundAddress.Host}, {ports} (actor protocol)"));
+        if (options.Sites is { } sites)
+            rows.AddRange(sites.Names.Select(site => ($"Site {site}", Describe(site, sites))));
         rows.Add(("Data", options.DataDirectory is null ? $"{root} (removed at the end)" : root));
         var stores = running.Count == options.Stores ? $"{running.Count}" : $"{running.Count} of {options.Stores}";
         return string.Create(CultureInfo.InvariantCulture, $"ready in {startTime.TotalSeconds:0.0} s: {stores} ")
@@ -35,6 +37,12 @@ internal static class Welcome
             : options.TidbProgram is not null ? "Try it in a second terminal, with the mysql command above.\n"
             : Endpoints(options).Length > 0 ? $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n"
             : "";
+        if (options.Sites is { Names: [var site, ..] })
+        {
+            return $"Look at the sites in a second terminal:\n  ./tkv ctl site show --endpoint {Endpoints(options)}\n"
+                + $"Enter 'cut {site}' here to cut that site off, and 'heal {site}'; or 'stop {site}' and 'start {site}'. Ctrl-C ends all.";
+        }
+
         var store = Math.Min(2, options.Stores);
         return $"{commands}Enter 'stop {store}' here to stop that node, 'start {store}' to start it. Ctrl-C ends all.";
     }
@@ -43,6 +51,10 @@ internal static class Welcome
     public static string Endpoints(PlaygroundOptions options) => string.Join(
         ',',
         Enumerable.Range(1, options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, options)).Where(g => g.Enabled).Select(g => g.PdAddress));
+
+    private static string Describe(string site, SiteLayout sites) =>
+        $"node{(sites.NodesIn(site).Count == 1 ? "" : "s")} {string.Join(", ", sites.NodesIn(site))}" + string.Concat(
+            sites.Names.Except([site]).Select(other => $"; {(int)sites.RoundTrip(site, other).TotalMilliseconds} ms to {other}"));
 
     private static string Ports(IReadOnlyList<int> ports) => ports switch
     {

@@ -40,6 +40,8 @@ internal sealed record ServerOptions
 
     public string? DataDirectory { get; init; }
 
+    public string? Site { get; init; }
+
     public string? ApiMode { get; init; }
 
     public string? Host { get; init; }
@@ -80,6 +82,7 @@ internal sealed record ServerOptions
             Port = given + PortOffset,
             PublicPort = config.HasPath(PublicPortKey) ? config.ReadInt(PublicPortKey) + PortOffset : null,
             Members = Seeds.Count == 0 ? [] : SeedList.Number(Seeds, host, FoundersIn(directory)),
+            Site = Site,
             ApiMode = ApiMode,
             ServesClients = HasGrpc ? null : false,
             ClientPortOffset = PortOffset,

@@ -25,6 +25,7 @@ internal static class ClusterDiagnosis
             .. BackupChecks.Run(report),
         ];
         report.Findings.AddRange(findings.OfType<Finding>().OrderByDescending(f => f.Severity));
+        report.Survival.AddRange(SurvivalCheck.Run(report, layout, outage));
         report.Checks.AddRange(Checks.All);
         if (report.PdError.Length > 0)
             report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy, Checks.Backups]);

@@ -23,6 +23,8 @@ internal sealed record ClusterLayout(IReadOnlyList<Store> Stores, IReadOnlyList<
         // A new store can have the address of one that was destroyed.
         foreach (var node in nodes.Where(n => n.Error.Length > 0))
             node.StoreId = Stores.Where(s => s.Address == node.Address).MinBy(s => s.PhysicallyDestroyed)?.Id ?? 0;
+        foreach (var node in nodes)
+            node.Site = Stores.FirstOrDefault(s => s.Id == node.StoreId) is { } store ? Sites.Of(store.Labels) : Sites.OfRoles(node.Roles);
         return nodes.OrderBy(n => n.Address, StringComparer.Ordinal);
     }
 }

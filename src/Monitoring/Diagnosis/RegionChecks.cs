@@ -47,6 +47,13 @@ internal static class RegionChecks
                 $"add a store that satisfies the rule, or change the rule. {AskPd}");
         }
 
+        if (Of(RegionProblem.MisplacedLeader) is { } away && !outage.HasNodes)
+        {
+            yield return Found(
+                Severity.Note, Checks.Regions, $"{RegionsHave(away.Regions)} a leader outside of the preferred stores{Examples(away)}",
+                "PD moves leaders back within a minute of a store's return. Its explanation of a region says what it waits for");
+        }
+
         if (Of(RegionProblem.PendingPeer) is { WithoutOperator: > 0 } pending && !outage.HasNodes)
         {
             yield return Found(

@@ -32,9 +32,10 @@ internal static class Wording
         return all.Count < 2 ? string.Concat(all) : $"{string.Join(", ", all.SkipLast(1))} and {all[^1]}";
     }
 
-    /// <summary>Returns "node a (store 1)", or "nodes a (store 1) and b (store 2)".</summary>
+    /// <summary>Returns "node a (store 1)", or "nodes a (store 1) and b (store 2)", and their site if they share one.</summary>
     public static string Nodes(IReadOnlyCollection<NodeReport> nodes) =>
-        (nodes.Count == 1 ? "node " : "nodes ") + List(nodes.Select(n => n.StoreId == 0 ? n.Address : $"{n.Address} (store {n.StoreId})"));
+        (nodes.Count == 1 ? "node " : "nodes ") + List(nodes.Select(n => n.StoreId == 0 ? n.Address : $"{n.Address} (store {n.StoreId})"))
+        + (nodes.Select(n => n.Site).Distinct().ToList() is [{ Length: > 0 } site] ? $" in site {site}" : "");
 
     /// <summary>Returns "1 region", or "2 regions".</summary>
     public static string Count(ulong count, string noun) =>

@@ -35,20 +35,19 @@ internal sealed class UnfitReplicas(ClusterView view)
     private string? WhyNotInPlace(RegionInfo info, Peer unfit)
     {
         var (region, storeId) = (info.Region, unfit.StoreId);
-        var rules = view.RulesOf(region);
+        var fit = view.VoterFit(region);
         var others = region.Peers.Where(p => p.Role == PeerRole.Voter && p.Id != unfit.Id).ToList();
         if (others.TrueForAll(view.Health.IsUnfit))
             return "no other voter has a good copy";
         if (view.Health.IsDamagedAgain(region.Id, unfit))
             return "the replica before it was damaged, too, so the store itself must be replaced";
-        if (view.WantedVoters(rules) == 0)
+        if (fit.Wanted == 0)
             return $"PD adds no replicas until their number is set: AdminApi.SetReplicasAsync({others.Count + 1})";
-        if (others.Count + 1 < view.WantedVoters(rules))
+        if (others.Count + 1 < fit.Wanted)
             return "the region lacks another voter";
         if (others.Find(p => !view.IsUp(p.StoreId) || info.Pending.Any(q => q.Id == p.Id)) is { } behind)
             return $"the voter on store {behind.StoreId} is not up, or has not caught up";
-        if (!view.IsUp(storeId) || view.IsFull(storeId) || !view.Stores.Satisfies(storeId, rules.Voters)
-            || view.SharesIsolation(storeId, others.Select(p => p.StoreId)))
+        if (!view.IsUp(storeId) || view.IsFull(storeId) || !fit.Takes(storeId, others.Select(p => p.StoreId)))
             return "its store cannot take a new replica";
         if (info.Leader is not { } leader || view.Health.IsUnfit(leader) || !view.Health.WasRead(region.Id, leader))
             return "PD has yet to verify that the leader's copy can be read";

@@ -1,6 +1,6 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Tables;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Operators;
@@ -109,7 +109,6 @@ internal sealed class ClusterView(
     /// <summary>Returns why the store can't get a new peer in order to balance the cluster; empty if it can.</summary>
     public string WhyCannotAddPeer(ulong storeId, Region region, ulong size) =>
         region.Peers.Any(p => p.StoreId == storeId) ? "it has a peer of the region"
-        : WhyForbidden(storeId, placement.Of(region).Voters) is { Length: > 0 } forbidden ? forbidden
         : WhyTakesNoPeers(storeId) is { Length: > 0 } why ? why
         : WhyThrottled(storeId, size);
 
@@ -148,7 +147,25 @@ internal sealed class ClusterView(
         stores.StatsOf(storeId) is { Capacity: > 0 } stats ? (double)stats.Available / stats.Capacity : 1;
 
     /// <summary>Returns why the store can't lead the region; empty if it can.</summary>
-    public string WhyCannotLead(ulong storeId, RegionInfo info) =>
+    public string WhyCannotLead(ulong storeId, RegionInfo info)
+    {
+        var (why, applied) = (WhyUnableToLead(storeId, info), RulesOf(info.Region));
+        if (why.Length > 0 || !applied.PreferLeaders)
+            return why;
+        var leaderRank = info.Leader is { } leader ? LeaderRank(leader.StoreId, applied) : 0;
+        if (IsTooEarly(storeId))
+            return "it has only just returned";
+        var better = info.Voters.FirstOrDefault(
+            id => LeaderRank(id, applied) < LeaderRank(storeId, applied) && WhyUnableToLead(id, info).Length == 0 && !IsTooEarly(id));
+        return better == 0 ? "" : $"the placement rules prefer store {better}";
+
+        bool IsTooEarly(ulong id) => LeaderRank(id, applied) < leaderRank && stores.HasJustReturned(id, now);
+    }
+
+    /// <inheritdoc cref="RegionRules.LeaderRank"/>
+    public int LeaderRank(ulong storeId, RegionRules applied) => applied.LeaderRank(storeId, stores);
+
+    private string WhyUnableToLead(ulong storeId, RegionInfo info) =>
         !IsUp(storeId) ? "it is not up"
         : info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer ? "it has no voter of the region"
         : info.Pending.Any(p => p.Id == peer.Id) ? "its peer has not caught up"
@@ -193,11 +210,14 @@ internal sealed class ClusterView(
     /// <summary>Returns whether PD splits regions at this region key, so that they must not merge across it.</summary>
     public bool IsBorder(ByteString key) => borders.Contains(key);
 
-    /// <summary>Returns how many voters the region should have; 0 if it keeps those that it has.</summary>
-    public int WantedVoters(RegionRules region) => (int)(region.Voters is { HasCount: true } rule ? rule.Count : config.MaxReplicas);
+    public RuleFit VoterFit(Region region) => new(RulesOf(region).Voters, stores, config);
 
-    /// <summary>Returns how many learners the region should have.</summary>
-    public static int WantedLearners(RegionRules region) => (int)(region.Learners is { } rule ? rule.HasCount ? rule.Count : 1 : 0);
+    public RuleFit LearnerFit(Region region) => new(RulesOf(region).Learners, stores, config);
+
+    /// <summary>Returns the rules for the role that the region's peer on this store has, and the stores of the others with it.</summary>
+    public (RuleFit Fit, List<ulong> Others) RoleOf(RegionInfo info, ulong storeId) => info.Voters.Contains(storeId)
+        ? (VoterFit(info.Region), [.. info.Voters.Where(id => id != storeId)])
+        : (LearnerFit(info.Region), [.. info.Learners.Where(id => id != storeId)]);
 
     /// <summary>
     /// Returns the stores whose learners the region should have by its rules. Other learners are about to become voters, or are left over
@@ -205,70 +225,18 @@ internal sealed class ClusterView(
     /// </summary>
     public List<ulong> WantedLearners(RegionInfo info)
     {
-        var rules = placement.Of(info.Region);
-        if (rules.Learners is null)
+        var fit = LearnerFit(info.Region);
+        if (fit.Wanted == 0)
             return [];
         var goal = operators.Find(info.Region.Id)?.Goal;
-        return
-        [
-            .. info.Region.Peers
-                .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustEvacuate(p.StoreId, now)
-                    && stores.Satisfies(p.StoreId, rules.Learners) && !health.IsUnfit(p))
-                .OrderBy(p => IsLeaving(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId)
-                .Take(WantedLearners(rules)),
-        ];
+        var usable = info.Region.Peers
+            .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustEvacuate(p.StoreId, now)
+                && !health.IsUnfit(p))
+            .OrderBy(p => info.Pending.Any(q => q.Id == p.Id)).ThenBy(p => IsLeaving(p.StoreId)).Select(p => p.StoreId);
+        return [.. fit.Keep(usable).Take(fit.Wanted)];
 
-        // A voter that moves to another store becomes a learner before it is removed.
+        // A voter that moves to another store becomes a learner before it is removed. A learner that moves stays until the new
+        // one has caught up.
         bool IsLeaving(ulong storeId) => goal is not null && goal.OriginalStores.Contains(storeId) && !goal.Learners.Contains(storeId);
     }
-
-    /// <summary>Returns why the rule keeps replicas off the store; empty if it allows them.</summary>
-    public string WhyForbidden(ulong storeId, PlacementRule? rule) =>
-        stores.Satisfies(storeId, rule) ? "" : $"placement rule {rule!.Id} allows only stores with {PlacementRules.Describe(rule)}";
-
-    // ---- Locations
-
-    /// <summary>
-    /// Returns how far a store is from others, by the location labels. A difference in a larger unit counts for more than any number of
-    /// differences in smaller ones.
-    /// </summary>
-    public double Distance(ulong storeId, IEnumerable<ulong> others)
-    {
-        var labels = config.LocationLabels;
-        var sum = 0.0;
-        foreach (var other in labels.Count == 0 ? [] : others)
-        {
-            for (var i = 0; i < labels.Count; i++)
-            {
-                if (stores.LabelOf(storeId, labels[i]) == stores.LabelOf(other, labels[i]))
-                    continue;
-                sum += Math.Pow(100, labels.Count - i - 1);
-                break;
-            }
-        }
-
-        return sum;
-    }
-
-    /// <summary>Returns whether the store differs from all others in the largest unit. Then no other store is farther.</summary>
-    public bool IsFarthest(ulong storeId, IEnumerable<ulong> others) =>
-        others.All(other => other == storeId || LabelOf(storeId) != LabelOf(other));
-
-    private string LabelOf(ulong storeId) => stores.LabelOf(storeId, config.LocationLabels[0]);
-
-    /// <summary>
-    /// Returns whether one of the other stores is in the same location. The setting isolation-level says what a location is,
-    /// for example a zone.
-    /// </summary>
-    public bool SharesIsolation(ulong storeId, IEnumerable<ulong> others)
-    {
-        if (config.IsolationLevel.Length == 0)
-            return false;
-        var units = config.LocationLabels.TakeWhile(label => label != config.IsolationLevel).Append(config.IsolationLevel).ToList();
-        return others.Any(other => units.TrueForAll(u => stores.LabelOf(storeId, u) == stores.LabelOf(other, u)));
-    }
-
-    /// <summary>The end of a sentence about a store that <see cref="SharesIsolation"/> with another replica.</summary>
-    public string IsolationConflict =>
-        $"is in the {config.IsolationLevel} of another replica, and isolation-level allows only one in each {config.IsolationLevel}";
 }

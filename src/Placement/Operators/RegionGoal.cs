@@ -1,3 +1,5 @@
+using TiKvActors.Placement.Tables;
+
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>The setting that limits how many operators run at the same time.</summary>
@@ -27,6 +29,9 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     /// <summary>The stores that are to have a learner. Learners on other stores are removed if the goal has <see cref="Stores"/>.</summary>
     public IReadOnlyList<ulong> Learners { get; init; } = [];
 
+    /// <summary>Whether a learner moves to another store. The goal is reached only when the new one has caught up.</summary>
+    public bool MovesLearner { get; init; }
+
     /// <summary>The store that is to lead the region. 0 if any store may lead it.</summary>
     public ulong Leader { get; init; }
 
@@ -35,7 +40,7 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     /// </summary>
     public ulong MergeInto { get; init; }
 
-    /// <summary>Stores that had a voter when the goal was set. A learner that remains there is removed.</summary>
+    /// <summary>Stores that had a voter when the goal was set, or whose learner moves. A learner that remains there is removed.</summary>
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
     /// <summary>The stores whose replica is damaged or wrong. It must not lead, because new replicas are copies of the leader's.</summary>
@@ -51,4 +56,9 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
 
     /// <summary>Why the goal cannot be reached now; empty if it can.</summary>
     public string WaitReason { get; init; } = "";
+
+    /// <summary>Returns this goal with the move of the region's voter or learner from one store to another.</summary>
+    public RegionGoal Moving(RegionInfo info, ulong from, ulong to) => info.Voters.Contains(from)
+        ? this with { Stores = [.. info.Voters.Where(id => id != from), to], OriginalStores = [.. info.Voters] }
+        : this with { Stores = [.. info.Voters], Learners = [to], OriginalStores = [from], MovesLearner = true };
 }

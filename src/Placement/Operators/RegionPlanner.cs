@@ -28,8 +28,8 @@ internal readonly record struct RegionStep(
 /// learners are added, and finally the leadership moves to the store that shall lead. Each step depends only on the goal, the region's
 /// configuration and the stores, so a lost step is simply decided again.
 /// </summary>
-/// <param name="leads">Returns whether the store may get new leaders.</param>
-internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas, Func<ulong, bool> leads)
+/// <param name="leaderRank">Returns a number that is lower the more the store should lead the region.</param>
+internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas, Func<ulong, int> leaderRank)
 {
     /// <param name="pending">Peers that the leader cannot append to yet.</param>
     /// <param name="whyNotAdd">Returns why a store cannot get a new peer now; empty if it can.</param>
@@ -77,12 +77,15 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
 
         if (goal.Learners.Where(id => region.Peers.All(p => p.StoreId != id)).Select(id => (ulong?)id).FirstOrDefault() is { } learner)
             return Add(learner, whyNotAdd, newPeerId);
+        if (goal.MovesLearner && pending.FirstOrDefault(p => goal.Learners.Contains(p.StoreId)) is { } behind)
+            return RegionStep.Wait($"its learner on store {behind.StoreId} has not caught up");
         return goal.Leader == 0 || goal.Leader == leader.StoreId ? RegionStep.Done : Transfer(region, pending, goal.Leader, now);
     }
 
-    /// <summary>Returns the step that moves the leadership to a store that the goal keeps and that may lead; null if none can.</summary>
-    public RegionStep? HandOver(Region region, IReadOnlyCollection<Peer> pending, RegionGoal goal, TimeSpan now) =>
-        Successors(region, pending, goal.Stores, goal.Leader, now) is [var first, ..] successors && leads(first.StoreId)
+    /// <summary>Returns the step that moves the leadership to a better store that the goal keeps; null if none can.</summary>
+    public RegionStep? HandOver(Region region, Peer leader, IReadOnlyCollection<Peer> pending, RegionGoal goal, TimeSpan now) =>
+        Successors(region, pending, goal.Stores, goal.Leader, now) is [var first, ..] successors
+        && leaderRank(first.StoreId) < leaderRank(leader.StoreId)
             ? new RegionStep(new TransferLeader { Peer = first, Peers = { successors } })
             : null;
 
@@ -130,8 +133,8 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         var able = region.Peers
             .Where(p => p.Role == PeerRole.Voter && wanted.Contains(p.StoreId) && stores.IsUp(p.StoreId, now) && !IsPending(p, pending))
             .OrderBy(p => p.StoreId).ToList();
-        if (able.Exists(p => leads(p.StoreId)))
-            able.RemoveAll(p => !leads(p.StoreId));
+        var best = able.Min(p => (int?)leaderRank(p.StoreId));
+        able.RemoveAll(p => leaderRank(p.StoreId) > best);
         var first = able.Count == 0 ? 0 : (int)(region.Id % (ulong)able.Count);
         return [.. able.Skip(first).Concat(able.Take(first)).OrderBy(p => p.StoreId != preferred)];
     }

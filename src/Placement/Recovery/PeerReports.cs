@@ -30,6 +30,10 @@ internal sealed class PeerReports
         /// <summary>The regions of the report that is arriving.</summary>
         public Dictionary<ulong, Region> Arriving { get; } = [];
 
+        public Dictionary<ulong, ulong> LearnerIndices { get; } = [];
+
+        public IReadOnlyDictionary<ulong, long> HeardAt { get; set; } = new Dictionary<ulong, long>();
+
         public IReadOnlyList<Region>? Last { get; set; }
 
         public TimeSpan LastArrivedAt { get; set; }
@@ -64,11 +68,20 @@ internal sealed class PeerReports
         return NumberOf(store.AskedAt);
     }
 
+    /// <summary>Returns the applied index of a learner on a store that has reported.</summary>
+    public ulong LearnerIndex(ulong storeId, ulong regionId) => _stores[storeId].LearnerIndices.GetValueOrDefault(regionId);
+
+    /// <summary>Returns when a store last heard from another one, in milliseconds since 1970 UTC; 0 if that is unknown.</summary>
+    public long HeardAt(ulong storeId, ulong otherId) => _stores.GetValueOrDefault(storeId)?.HeardAt.GetValueOrDefault(otherId) ?? 0;
+
     public void Take(StorePeersRequest part, TimeSpan now)
     {
         if (!_stores.TryGetValue(part.Header.SenderId, out var store) || NumberOf(store.AskedAt) != part.Number || store.IsAnswered)
             return;
         store.ActiveAt = now;
+        store.HeardAt = part.HeardAt;
+        foreach (var (regionId, index) in part.LearnerIndices)
+            store.LearnerIndices[regionId] = index;
         foreach (var region in part.Regions)
             store.Arriving[region.Id] = region;
         if (store.Arriving.Count == part.Total)

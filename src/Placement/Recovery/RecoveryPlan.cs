@@ -10,24 +10,35 @@ namespace TiKvActors.Placement.Recovery;
 /// What is left of the regions after stores were lost. This is found from the peers of the remaining stores, because PD's own table may be
 /// older than the last split, or newer than all remaining replicas.
 /// </summary>
-/// <param name="Regions">The regions that lost the majority of their voters, in the newest configuration of a remaining voter.</param>
+/// <param name="Regions">The regions that lost the majority of their voters, in the configuration of the best remaining peer.</param>
 /// <param name="Others">The regions that have a majority.</param>
-/// <param name="LostRanges">The ranges of which no voter is left.</param>
+/// <param name="LostRanges">The ranges of which no replica is left.</param>
 /// <param name="Leftovers">The peers that don't fit to these regions.</param>
 internal sealed record RecoveryPlan(
     IReadOnlyList<Region> Regions, IReadOnlyList<Region> Others, IReadOnlyList<KeyRange> LostRanges, IReadOnlyList<Leftover> Leftovers)
 {
     public static readonly RecoveryPlan Empty = new([], [], [], []);
 
+    /// <summary>The store whose learner takes over, for each region without a voter. That learner has applied the most.</summary>
+    public IReadOnlyDictionary<ulong, ulong> Heirs { get; private init; } = new Dictionary<ulong, ulong>();
+
     /// <param name="peers">The regions that have a peer on each of the remaining stores, as that peer knows them.</param>
     /// <param name="isLost">Returns whether a store is destroyed.</param>
-    public static RecoveryPlan Make(IReadOnlyDictionary<ulong, IReadOnlyList<Region>> peers, Func<ulong, bool> isLost)
+    /// <param name="learnerIndex">Returns the applied index of a store's learner of a region.</param>
+    public static RecoveryPlan Make(
+        IReadOnlyDictionary<ulong, IReadOnlyList<Region>> peers, Func<ulong, bool> isLost, Func<ulong, ulong, ulong> learnerIndex)
     {
-        var newest = peers.SelectMany(s => s.Value.Where(r => r.Peers.Any(p => p.StoreId == s.Key && p.Role != PeerRole.Learner)))
-            .GroupBy(r => r.Id).Select(same => same.MaxBy(EpochOf)!);
+        var best = peers.SelectMany(s => s.Value.SelectMany(r => r.Peers.Where(p => p.StoreId == s.Key).Select(p => (Peer: p, Region: r))))
+            .Where(own => HasVote(own.Peer) || !own.Region.IsMajority(p => !isLost(p.StoreId)))
+            .GroupBy(own => own.Region.Id)
+            .Select(same => same.MaxBy(own =>
+                (HasVote(own.Peer), HasVote(own.Peer) ? 0 : learnerIndex(own.Peer.StoreId, same.Key), EpochOf(own.Region),
+                own.Peer.StoreId)))
+            .ToList();
         var table = new RegionTable();
-        // A peer whose keys belong to a newer region missed a split, a merge or its own removal.
-        foreach (var region in newest.OrderByDescending(EpochOf))
+        // A peer whose keys belong to a newer region missed a split, a merge or its own removal. Learners get only the keys that
+        // no voter has.
+        foreach (var region in best.OrderByDescending(own => (HasVote(own.Peer), EpochOf(own.Region))).Select(own => own.Region))
         {
             if (table.Scan(region.StartKey, region.EndKey, limit: 1).Count == 0)
                 table.Put(region);
@@ -36,8 +47,14 @@ internal sealed record RecoveryPlan(
         var regions = table.All.Select(r => r.Region).ToList();
         var byMajority = regions.ToLookup(r => r.IsMajority(p => !isLost(p.StoreId)));
         var leftovers = peers.SelectMany(s => LeftoversOn(s.Key, s.Value, table)).ToList();
-        return new RecoveryPlan([.. byMajority[false]], [.. byMajority[true]], [.. GapsBetween(regions)], leftovers);
+        return new RecoveryPlan([.. byMajority[false]], [.. byMajority[true]], [.. GapsBetween(regions)], leftovers)
+        {
+            Heirs = best.Where(own => !HasVote(own.Peer)).ToDictionary(own => own.Region.Id, own => own.Peer.StoreId),
+        };
     }
+
+    /// <summary>Returns true also for a voter that a joint change is about to demote.</summary>
+    public static bool HasVote(Peer peer) => peer.Role != PeerRole.Learner;
 
     private static IEnumerable<Leftover> LeftoversOn(ulong storeId, IReadOnlyList<Region> known, RegionTable table)
     {
@@ -97,7 +114,7 @@ internal enum LeftoverKind
     Obsolete,
 
     /// <summary>
-    /// No voter of the region is left, or only one that missed newer regions of some of its keys. The peer stays as long as no empty region
+    /// The peer cannot take its region over, or it has missed newer regions of some of its keys. The peer stays as long as no empty region
     /// needs its place, because the reports may be from different times.
     /// </summary>
     Abandoned,

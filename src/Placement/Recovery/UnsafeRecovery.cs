@@ -32,6 +32,9 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     private static readonly TimeSpan _callerTimeout = TimeSpan.FromSeconds(10);
 
     private readonly PeerReports _reports = new();
+
+    /// <summary>The stores of the learners that were told to take over, by region. A second heir would make a second group.</summary>
+    private IReadOnlyDictionary<ulong, ulong> _heirs = RecoveryPlan.Empty.Heirs;
     private TimeSpan? _lastRequestAt;
 
     /// <summary>
@@ -72,7 +75,15 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         answer.WaitsForStoreIds.AddRange(survivors.Where(s => _reports.Find(s.Id, now) is null).Select(s => s.Id));
         var plan = RecoveryPlan.Empty;
         if (answer.WaitsForStoreIds.Count == 0)
-            plan = RecoveryPlan.Make(survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!), lost.Contains);
+        {
+            plan = RecoveryPlan.Make(
+                survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!), lost.Contains,
+                (store, region) => _heirs.GetValueOrDefault(region) == store ? ulong.MaxValue : _reports.LearnerIndex(store, region));
+            if (request.Confirmed)
+                _heirs = plan.Heirs;
+        }
+
+        answer.HeardAt.Add(FindLastContacts(plan, lost));
         answer.Regions.AddRange(plan.Regions.Take(MaxListed));
         answer.LostRanges.AddRange(plan.LostRanges.Take(MaxListed));
         answer.RegionsWithoutLeader = (uint)plan.Others.Count(r => LeaderOf(r) is not { } leader || lost.Contains(leader.StoreId));
@@ -103,7 +114,13 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
             {
                 message.LostStoreIds.AddRange(lost);
                 message.Regions.AddRange(plan.Regions.Where(r => HasPeerOn(r, store.Id)).Take(MaxRecovered)
-                    .Select(r => new RegionToRecover { RegionId = r.Id, Epoch = r.RegionEpoch, MinVersion = MinVersion(r) }));
+                    .Select(r => new RegionToRecover
+                    {
+                        RegionId = r.Id,
+                        Epoch = r.RegionEpoch,
+                        MinVersion = MinVersion(r),
+                        IsHeir = plan.Heirs.GetValueOrDefault(r.Id) == store.Id,
+                    }));
                 message.Created.AddRange(created.Where(r => HasPeerOn(r, store.Id)));
                 message.GivenUp.AddRange(givenUp.Where(l => l.StoreId == store.Id).Take(MaxRecovered)
                     .Select(l => new PeerToGiveUp { RegionId = l.Region.Id, Epoch = l.Region.RegionEpoch }));
@@ -121,6 +138,21 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         : regions.FindByKey(reported.StartKey) is { } other && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version
             ? other.Leader
         : null;
+
+    /// <summary>Returns for each lost voter's store the earliest time at which a replica that goes on last heard from it.</summary>
+    private Dictionary<ulong, long> FindLastContacts(RecoveryPlan plan, HashSet<ulong> lost)
+    {
+        var contacts = new Dictionary<ulong, long>();
+        foreach (var region in plan.Regions)
+        {
+            var voters = region.Peers.Where(RecoveryPlan.HasVote).Select(p => p.StoreId).ToLookup(lost.Contains);
+            var left = plan.Heirs.TryGetValue(region.Id, out var heir) ? [heir] : voters[false];
+            foreach (var gone in voters[true])
+                contacts[gone] = Math.Min(contacts.GetValueOrDefault(gone, long.MaxValue), left.Max(id => _reports.HeardAt(id, gone)));
+        }
+
+        return contacts;
+    }
 
     private static bool HasPeerOn(Region region, ulong storeId) => region.Peers.Any(p => p.StoreId == storeId);
 
@@ -182,7 +214,7 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
             && known.RegionEpoch.Version == region.RegionEpoch.Version && known.RegionEpoch.ConfVer <= region.RegionEpoch.ConfVer;
     }
 
-    /// <summary>Creates an empty region with a single peer for a key range that has lost all voters. PD adds more peers later.</summary>
+    /// <summary>Creates an empty region with a single peer for a key range that has lost all replicas. PD adds more peers later.</summary>
     /// <param name="givenUp">Gets the peers that keep all stores from taking the region.</param>
     /// <returns>Null if no store can take it yet, or if a region there is alive and has moved during the reports.</returns>
     private Region? CreateEmptyRegion(
@@ -209,7 +241,8 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         }
 
         // Above every earlier region of these keys.
-        var version = regions.All.Select(r => r.Region.RegionEpoch.Version).DefaultIfEmpty().Max() + 1;
+        var version = regions.All.Select(r => r.Region).Concat(overlapping.Select(l => l.Region))
+            .Select(r => r.RegionEpoch.Version).DefaultIfEmpty().Max() + 1;
         var region = new Region
         {
             Id = ids.Take(1, events),

@@ -1,9 +1,9 @@
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Scheduling;
-using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
@@ -27,6 +27,8 @@ internal sealed class RegionExplainer(
         var answer = call.Response;
         answer.Region = inspector.Describe(info, call.Now);
         answer.Findings.Add(ExplainRepair(info, view));
+        if (rules.Of(info.Region).PreferLeaders && info.Leader is { } leader)
+            answer.Findings.Add(new RegionFinding { Kind = "leader", Conclusion = ExplainLeader(info, leader.StoreId, view) });
         if (view.Health.FindingOf(info.Region.Id) is { } found)
             answer.Findings.Add(new RegionFinding { Kind = "verify", Conclusion = ReplicaHealth.Describe(found) });
         answer.Findings.Add(new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding });
@@ -43,10 +45,20 @@ internal sealed class RegionExplainer(
             conclusion = $"{goal.Kind}, because {goal.Reason}{(waits.Length > 0 ? $". It waits: {waits}" : "")}";
         }
 
-        var applied = rules.Of(info.Region);
-        var texts = new[] { applied.Voters, applied.Learners }.OfType<PlacementRule>()
-            .Select(r => $"placement rule {r.Id}: {rules.Describe(r)}");
+        var texts = rules.Of(info.Region).All.Where(r => !r.IsDefault).Select(r => $"placement rule {r.Name}: {rules.Describe(r)}");
         return new RegionFinding { Kind = "replicas", Conclusion = string.Join(". By ", texts.Prepend(conclusion)) };
+    }
+
+    private static string ExplainLeader(RegionInfo info, ulong leader, ClusterView view)
+    {
+        var applied = view.RulesOf(info.Region);
+        var rank = view.LeaderRank(leader, applied);
+        var better = info.Voters.Where(id => view.LeaderRank(id, applied) < rank)
+            .Select(id => $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } why ? why : "it can take over")}")
+            .DefaultIfEmpty("none of them has a voter yet");
+        return rank == 0
+            ? $"store {leader} leads, as the placement rules want"
+            : $"store {leader} leads, but the placement rules prefer others ({string.Join("; ", better)})";
     }
 
     private static RegionFinding ExplainBalance(RegionInfo info, ClusterView view, bool movesLeader)

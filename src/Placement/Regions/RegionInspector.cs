@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Requests;
-using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
@@ -120,7 +120,7 @@ internal sealed class RegionInspector(
         var applied = rules.Of(info.Region);
         var (voters, wantedVoters) = (RegionTable.VotersOf(info.Region), rules.CountOf(applied.Voters));
         var learners = peers.Count(p => p.Role == PeerRole.Learner);
-        var wantedLearners = applied.Learners is null ? 0 : rules.CountOf(applied.Learners);
+        var wantedLearners = rules.CountOf(applied.Learners);
         if (voters < wantedVoters || learners < wantedLearners)
             yield return RegionProblem.MissingPeer;
         if (voters > wantedVoters)
@@ -131,8 +131,10 @@ internal sealed class RegionInspector(
             yield return RegionProblem.PendingPeer;
         if (learners > wantedLearners)
             yield return RegionProblem.LearnerPeer;
-        if (!applied.AreDefault && peers.Any(p => !stores.Satisfies(p.StoreId, applied.For(p))))
+        if (rules.HasMisplacedPeer(info.Region, applied))
             yield return RegionProblem.MisplacedPeer;
+        if (info.Leader is not null && applied.LeaderRank(info.Leader.StoreId, stores) > 0)
+            yield return RegionProblem.MisplacedLeader;
         if (peers.Any(p => stores.IsRemoved(p.StoreId)))
             yield return RegionProblem.RemovingPeer;
         if (info.Leader is null || !stores.IsAlive(info.Leader.StoreId, now))

@@ -107,16 +107,13 @@ internal sealed class BalanceRegion : IScheduler
     {
         if (view.WhyCannotAddPeer(target, info.Region, info.BalancedSize) is { Length: > 0 } why)
             return why;
-        var voters = info.Voters.ToList();
-        if (!voters.Contains(source))
-            return $"the region has only a learner on store {source}";
+        var (fit, others) = view.RoleOf(info, source);
+        if (fit.WhyNoRoom(target, others) is { Length: > 0 } forbidden)
+            return forbidden;
         // The operator would be replaced at once.
-        if (voters.Count < view.WantedVoters(view.RulesOf(info.Region)))
+        if (info.Voters.Count() < view.VoterFit(info.Region).Wanted)
             return "the region lacks a replica, which comes first";
-        if (view.Config.LocationLabels.Count == 0)
-            return "";
-        var others = voters.Where(id => id != source).ToList();
-        return view.SharesIsolation(target, others) || view.Distance(target, others) < view.Distance(source, others)
+        return !fit.Takes(target, others) || fit.Distance(target, others) < fit.Distance(source, others)
             ? "it is closer to the region's other stores"
             : "";
     }

@@ -48,14 +48,7 @@ internal static class SchedulerExtensions
     public static RegionGoal TransferGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong storeId, string reason) =>
         new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
 
-    /// <summary>Returns the goal that the region's voter moves from one store to another.</summary>
-    public static RegionGoal MoveGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong from, ulong to, string reason)
-    {
-        var stores = info.Voters.ToList();
-        return new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit)
-        {
-            Stores = [.. stores.Where(id => id != from), to],
-            OriginalStores = stores,
-        };
-    }
+    /// <summary>Returns the goal that the region's peer moves from one store to another.</summary>
+    public static RegionGoal MoveGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong from, ulong to, string reason) =>
+        new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
 }

@@ -26,20 +26,20 @@ internal sealed class Scatterer
         }
 
         _lastAt = view.Now;
-        var before = info.Voters.ToList();
+        var (before, rules, fit) = (info.Voters.ToList(), view.RulesOf(info.Region), view.VoterFit(info.Region));
         var chosen = new List<ulong>();
         while (chosen.Count < before.Count)
         {
             var next = view.UpStores
-                .Where(id => !chosen.Contains(id) && !view.SharesIsolation(id, chosen)
+                .Where(id => !chosen.Contains(id) && fit.Takes(id, chosen)
                     && (before.Contains(id) || view.WhyCannotAddPeer(id, info.Region, info.BalancedSize).Length == 0))
                 .Select(id => (ulong?)id)
-                .MinBy(id => (-view.Distance(id!.Value, chosen), _peers.GetValueOrDefault(id.Value), !before.Contains(id.Value), id.Value));
-            chosen.Add(next ?? before.Find(id => !chosen.Contains(id)));
+                .MinBy(id => (-fit.Distance(id!.Value, chosen), _peers.GetValueOrDefault(id.Value), !before.Contains(id.Value), id.Value));
+            chosen.Add(next ?? before.Except(chosen).MaxBy(id => fit.HasRoom(id, chosen)));
         }
 
         var leader = chosen.Where(id => view.IsUp(id) && !view.Rules.Evicted.ContainsKey(id)).DefaultIfEmpty(info.Leader!.StoreId)
-            .MinBy(id => (_leaders.GetValueOrDefault(id), _peers.GetValueOrDefault(id), id));
+            .MinBy(id => (view.LeaderRank(id, rules), _leaders.GetValueOrDefault(id), _peers.GetValueOrDefault(id), id));
         foreach (var id in chosen)
             _peers[id] = _peers.GetValueOrDefault(id) + 1;
         _leaders[leader] = _leaders.GetValueOrDefault(leader) + 1;

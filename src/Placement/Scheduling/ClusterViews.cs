@@ -1,4 +1,5 @@
 using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
 

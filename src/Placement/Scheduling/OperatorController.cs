@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
@@ -24,6 +25,7 @@ internal sealed class OperatorController(
 {
     /// <summary>Steps that wait until the events of their decision are durable.</summary>
     private readonly List<(ulong StoreId, RegionHeartbeatResponse Step)> _unsent = [];
+    private readonly LeaderChecker _leaders = new();
 
     /// <summary>Begins an operator, and sends its first step.</summary>
     public RegionOperator Begin(RegionGoal goal, List<IMessage> events, TimeSpan now)
@@ -100,7 +102,7 @@ internal sealed class OperatorController(
         if (new ReplicaChecker(view).Check(info) is not { } goal)
             return "";
         var running = operators.Find(info.Region.Id);
-        var step = PlannerFor(view).Next(
+        var step = PlannerFor(info, view).Next(
             info.Region, leader, info.Pending, goal,
             id => running is null && view.Config.ReplicaScheduleLimit == 0
                 ? "PD repairs no regions, because replica-schedule-limit is 0"
@@ -116,8 +118,9 @@ internal sealed class OperatorController(
     private static bool HasStep(RegionHeartbeatResponse answer) =>
         answer.TransferLeader is not null || answer.ChangePeerV2 is not null || answer.SplitRegion is not null || answer.Merge is not null;
 
-    private RegionPlanner PlannerFor(ClusterView view) =>
-        new(stores, view.Config.RemoveExtraReplica, id => !view.Rules.Evicted.ContainsKey(id));
+    private RegionPlanner PlannerFor(RegionInfo info, ClusterView view) => new(
+        stores, view.Config.RemoveExtraReplica,
+        id => view.Rules.Evicted.ContainsKey(id) ? RegionRules.NoRank + 1 : view.LeaderRank(id, view.RulesOf(info.Region)));
 
     private RegionStep Advance(RegionInfo info, List<IMessage> events, TimeSpan now)
     {
@@ -137,7 +140,7 @@ internal sealed class OperatorController(
         if (running is { Goal.IsRepair: true })
             running.Goal = repair!.IsUrgent ? repair : repair with { Kind = running.Goal.Kind, Reason = running.Goal.Reason };
         if ((running?.Goal ?? repair) is not { } goal)
-            return RegionStep.None;
+            return _leaders.Next(info, null, view) ?? RegionStep.None;
         var target = regions.Find(goal.MergeInto)?.Region;
         if (target is not null)
         {
@@ -152,10 +155,13 @@ internal sealed class OperatorController(
         // Improvements of locations leave half of the limit to regions that lack a replica.
         var limit = goal.IsUrgent ? view.Config.ReplicaScheduleLimit : (int)((view.Config.ReplicaScheduleLimit + 1L) / 2);
         var mayBegin = running is not null || operators.Count(OperatorLimit.Replica) < limit;
-        var step = PlannerFor(view).Next(
+        var step = PlannerFor(info, view).Next(
             region, leader, info.Pending, goal,
             id => !mayBegin ? "other regions come first" : WhyThrottled(id, info, running, view),
             () => ids.Take(1, events), now);
+        // A replica in the same site might be the wrong one.
+        if (step.Change is { Changes: [{ Peer: var added }] } && !region.Peers.Contains(added))
+            added.CopiesLeader = goal.Unfit.Count > 0 || view.Health.FindingOf(region.Id) is not null;
         // The operator ends when the region is gone.
         if (step.IsDone && running is not null && target is not null)
             step = MergeStep(running, region, target);
@@ -166,8 +172,8 @@ internal sealed class OperatorController(
         // A move of peers can wait for long, and evict-leader can't begin an operator for the region until it has ended.
         var isEvicted = view.Rules.Evicted.ContainsKey(leader.StoreId) && goal.Leader != leader.StoreId;
         if (running is not null && step.WaitReason.Length > 0 && isEvicted)
-            return PlannerFor(view).HandOver(region, info.Pending, goal, now) ?? step;
-        return step;
+            return PlannerFor(info, view).HandOver(region, leader, info.Pending, goal, now) ?? step;
+        return step.IsDone || step.WaitReason.Length > 0 ? _leaders.Next(info, goal, view) ?? step : step;
     }
 
     private RegionStep MergeStep(RegionOperator merge, Region region, Region target)
@@ -198,7 +204,7 @@ internal sealed class OperatorController(
         if (view.WhyNoSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
             return (OperatorStatus.Cancel, full);
         var silent = goal.Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner)).Append(goal.Leader)
-            .FirstOrDefault(id => id != 0 && !view.IsUp(id));
+            .Concat(goal.MovesLearner ? goal.Learners : []).FirstOrDefault(id => id != 0 && !view.IsUp(id));
         return silent != 0 ? (OperatorStatus.Cancel, $"store {silent} is not up") : null;
     }
 

@@ -94,14 +94,14 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
         if (request.Scatter)
             return _scatterer.Place(view, info, RegionGoal.Admin, OperatorLimit.None);
         var voters = info.Voters.ToList();
-        return new RegionGoal(request.RegionId, RegionGoal.Admin, "an administrator wants it", OperatorLimit.None)
+        var goal = new RegionGoal(request.RegionId, RegionGoal.Admin, "an administrator wants it", OperatorLimit.None)
         {
             Leader = request.LeaderStoreId,
             MergeInto = request.MergeIntoRegionId,
-            Stores = request.ToStoreId != 0 ? [.. voters.Where(id => id != request.FromStoreId), request.ToStoreId] : [],
             // A merge also moves the learners.
             OriginalStores = request.MergeIntoRegionId != 0 ? [.. info.Region.Peers.Select(p => p.StoreId)] : voters,
         };
+        return request.ToStoreId == 0 ? goal : goal.Moving(info, request.FromStoreId, request.ToStoreId);
     }
 
     /// <returns>Null if the operator can begin.</returns>
@@ -124,12 +124,13 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
         view.WhyCannotLead(storeId, info) is { Length: > 0 } why ? $"store {storeId} cannot lead region {info.Region.Id}: {why}" : null;
 
     private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view) =>
-        !info.Voters.Contains(from) ? $"region {info.Region.Id} has no peer on store {from}, or one that is only a learner"
+        !info.Voters.Concat(view.WantedLearners(info)).Contains(from)
+            ? $"region {info.Region.Id} has no peer on store {from}, or only a learner that no rule wants"
         : info.Region.Peers.Any(p => p.StoreId == to) ? $"region {info.Region.Id} already has a peer on store {to}"
         : !view.IsUp(to) ? $"store {to} is not up"
         : view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full ? full
-        : view.WhyForbidden(to, view.RulesOf(info.Region).Voters) is { Length: > 0 } forbidden ? forbidden
-        : view.SharesIsolation(to, info.Voters.Where(id => id != from)) ? $"store {to} {view.IsolationConflict}"
+        : view.RoleOf(info, from) is var (fit, others) && fit.WhyNoRoom(to, others) is { Length: > 0 } forbidden ? forbidden
+        : !fit.Takes(to, others) ? $"store {to} {fit.IsolationConflict}"
         : null;
 
     private string? WhyCannotMerge(RegionInfo info, ulong targetId, ClusterView view)

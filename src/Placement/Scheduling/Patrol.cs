@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
-using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Rules;
 
 namespace TiKvActors.Placement.Scheduling;
 
@@ -62,7 +62,7 @@ internal sealed class Patrol(ClusterViews views, OperatorController controller, 
             if (info.Leader is null || !view.Stores.IsAlive(info.Leader.StoreId, now) || view.Operators.Find(info.Region.Id) is not null)
                 continue;
             var mayMerge = mergesRegions && view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
-            if (repairs.Check(info) is not null)
+            if (repairs.Check(info) is not null || LeaderChecker.FindBetter(info, view).Count > 0)
                 controller.PushNextStep(info, events, now);
             else if (mayMerge && merges.Check(info, view).Goal is { } goal)
                 controller.Begin(goal, events, now);

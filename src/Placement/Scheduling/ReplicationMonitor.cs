@@ -1,4 +1,5 @@
 using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
@@ -8,7 +9,7 @@ namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>Reports whether the regions have the replicas that they should, and warns if the loss of one node would do harm.</summary>
 internal sealed class ReplicationMonitor(
-    ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, ReplicaCount replicas, PlacementRuleService rules,
+    ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, PlacementRuleService rules,
     Patrol patrol, OperatorController controller)
 {
     /// <summary>The number of regions that are searched for one that lacks a replica.</summary>
@@ -16,10 +17,10 @@ internal sealed class ReplicationMonitor(
 
     public Replication StatusAt(TimeSpan now)
     {
-        var incomplete = rules.AreVoterCountsEqual ? regions.CountWithFewerVoters(replicas.Current) : patrol.IncompleteRegions;
+        var incomplete = rules.AreVoterCountsEqual ? regions.CountWithFewerVoters(rules.GeneralVoters) : patrol.IncompleteRegions;
         var status = new Replication
         {
-            Replicas = replicas.Current,
+            Replicas = rules.GeneralVoters,
             Regions = (uint)regions.Count,
             Incomplete = (uint)incomplete,
             WaitsFor = incomplete > 0 && FindIncomplete() is { } region ? controller.WhyRepairWaits(region, now) : "",

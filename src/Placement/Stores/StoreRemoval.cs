@@ -1,6 +1,7 @@
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Scheduling;
 using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
@@ -163,7 +164,7 @@ internal sealed class StoreRemoval(
             return null;
         var checker = new ReplicaChecker(view);
         return regions.On(storeId).Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId)) is not 0 and var stuck
-            ? $"every store that could take its replica of region {stuck} {view.IsolationConflict}. "
+            ? $"every store that could take its replica of region {stuck} {view.VoterFit(regions.Find(stuck)!.Region).IsolationConflict}. "
                 + $"First start a store in the same {level} as store {storeId}, or in a new one"
             : null;
     }

@@ -39,6 +39,9 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// <summary>The stores of the region's voters, without those that a joint change is demoting. Learners are not balanced.</summary>
     public IEnumerable<ulong> Voters => Region.Peers.Where(RegionTable.Votes).Select(p => p.StoreId);
 
+    /// <summary>The stores that have a learner.</summary>
+    public IEnumerable<ulong> Learners => Region.Peers.Where(p => p.Role == PeerRole.Learner).Select(p => p.StoreId);
+
     /// <summary>
     /// The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a cost.
     /// </summary>

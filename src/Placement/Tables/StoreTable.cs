@@ -36,9 +36,13 @@ internal sealed record StorePolicy
 /// <param name="disconnectTime">A store without a heartbeat for this long gets no new peers or leaders.</param>
 internal sealed class StoreTable(TimeSpan disconnectTime)
 {
+    /// <summary>How long a store that has returned may take to catch up, or to find out that it must restart.</summary>
+    private static readonly TimeSpan _settlingTime = TimeSpan.FromSeconds(10);
+
     private readonly SortedList<ulong, Store> _stores = [];
     private readonly Dictionary<ulong, StoreStats> _stats = [];
     private readonly Dictionary<ulong, TimeSpan> _lastSeenAt = [];
+    private readonly Dictionary<ulong, TimeSpan> _returnedAt = [];
     private readonly Dictionary<ulong, StorePolicy> _policies = [];
     private readonly HashSet<ulong> _stopping = [];
     private TimeSpan? _startedAt;
@@ -81,6 +85,8 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
             _stopping.Add(stats.StoreId);
         else
             _stopping.Remove(stats.StoreId);
+        if (!IsAlive(stats.StoreId, now))
+            _returnedAt[stats.StoreId] = now;
         _stats[stats.StoreId] = stats;
         _lastSeenAt[stats.StoreId] = now;
     }
@@ -96,7 +102,10 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     }
 
     /// <summary>Records a sign of life from a store without new statistics, such as its registration.</summary>
-    public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = now;
+    public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = _returnedAt[id] = now;
+
+    /// <summary>Returns whether the store has started, or has been heard again after a silence, only moments ago.</summary>
+    public bool HasJustReturned(ulong id, TimeSpan now) => _returnedAt.TryGetValue(id, out var at) && now - at < _settlingTime;
 
     /// <summary>Returns the time of the store's last sign of life; null if there was none since PD started.</summary>
     public TimeSpan? LastSeenAt(ulong id) => _lastSeenAt.TryGetValue(id, out var at) ? at : null;
@@ -146,8 +155,16 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     }
 
     /// <summary>Returns whether a placement rule allows replicas on the store.</summary>
-    /// <param name="rule">Null: the default, which allows all stores.</param>
-    public bool Satisfies(ulong id, PlacementRule? rule) => rule is null || rule.Constraints.All(c => IsMet(c, LabelOf(id, c.Key)));
+    public bool Satisfies(ulong id, PlacementRule rule)
+    {
+        for (var i = 0; i < rule.Constraints.Count; i++)
+        {
+            if (!IsMet(rule.Constraints[i], LabelOf(id, rule.Constraints[i].Key)))
+                return false;
+        }
+
+        return true;
+    }
 
     private static bool IsMet(LabelConstraint constraint, string value) => constraint.Operator switch
     {

@@ -251,6 +251,7 @@ public static class Manifests
         ("mH", MetaHello.Descriptor),
         ("mHr", MetaHelloResponse.Descriptor),
         ("mS", MetaGroupSuperseded.Descriptor),
+        ("mPS", PdSiteChosen.Descriptor),
         ("mR", MetaRequest.Descriptor),
         ("mRr", MetaResponse.Descriptor),
         ("mM", MetaMembersRequest.Descriptor),

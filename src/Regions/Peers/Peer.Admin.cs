@@ -21,6 +21,12 @@ internal sealed partial class Peer
     /// <summary>Whether the store is about to shut down, so that this peer gives up its leadership.</summary>
     private bool _handsOver;
 
+    /// <summary>A voter that lacks more committed entries is the last choice in a hand-over, wherever it is.</summary>
+    private const ulong MaxHandOverLag = 256;
+
+    /// <summary>The term in which the hand-over began.</summary>
+    private ulong _handOverTerm;
+
     /// <summary>The version that the region must have before the lost peers are removed.</summary>
     private ulong _minVersion;
 
@@ -131,7 +137,7 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the voter with the longest log among those
+    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the nearest, most up-to-date voter of those
     /// that have responded lately and need no snapshot. A transfer that fails is tried again with each tick, until
     /// <see cref="HasHandedOver"/> or until the store stops waiting.
     /// </summary>
@@ -139,7 +145,7 @@ internal sealed partial class Peer
     {
         if (IsLeader)
             Hibernation.NoteActivity(now);
-        _handsOver = true;
+        (_handsOver, _handOverTerm) = (true, Term);
         ContinueHandOver();
     }
 
@@ -158,13 +164,23 @@ internal sealed partial class Peer
             return;
         ProposeOpenBatch();
         Scheduler.ProposeMemoryLocks();
-        var candidates = _raft.Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate });
-        foreach (var candidate in candidates.OrderByDescending(f => f.MatchIndex))
+        var candidates = _raft.Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate })
+            .OrderBy(f => f.MatchIndex + MaxHandOverLag < CommittedIndex).ThenBy(f => HandOverRank(f.Id))
+            .ThenByDescending(f => f.MatchIndex);
+        foreach (var candidate in candidates)
         {
             if (_raft.TransferLeader(candidate.Id) != Refusal.InvalidTarget)
                 return;
         }
     }
+
+    /// <summary>
+    /// Keeps the leadership in its site, or else near it. If it has come here during the hand-over, the whole site may be stopping.
+    /// </summary>
+    private TimeSpan HandOverRank(ulong peerId) =>
+        RegionState.FindPeer(Region, peerId) is { StoreId: var id } && _config.Topology.IsRemote(id)
+            ? _config.Topology.RoundTripTo(id)
+            : Term == _handOverTerm ? TimeSpan.MinValue : TimeSpan.MaxValue;
 
     /// <summary>
     /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that responds it goes on
@@ -197,16 +213,18 @@ internal sealed partial class Peer
     /// <param name="minVersion">
     /// The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.
     /// </param>
-    public void IgnoreStores(RegionEpoch epoch, IReadOnlyCollection<ulong> storeIds, ulong minVersion, TimeSpan now)
+    /// <param name="isHeir">True for the one learner that takes over a region without any voter.</param>
+    public void IgnoreStores(RegionEpoch epoch, IReadOnlyCollection<ulong> storeIds, ulong minVersion, TimeSpan now, bool isHeir = false)
     {
-        // Learners don't help to elect the leader. It removes them.
-        if (State != PeerState.Normal || Self.Role == PeerRole.Learner || !epoch.Equals(Region.RegionEpoch)
+        // Other learners don't help to elect the leader. It removes them.
+        if (State != PeerState.Normal || (Self.Role == PeerRole.Learner && !isHeir) || !epoch.Equals(Region.RegionEpoch)
             || storeIds.Contains(_config.StoreId) || Region.IsMajority(p => !storeIds.Contains(p.StoreId)))
             return;
         Hibernation.Wake(now, wakeLeader: false);
         (_lostStores, _minVersion) = (storeIds, minVersion);
         // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next leader's log.
-        _raft.Ignore([.. Region.Peers.Where(p => storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner).Select(p => p.Id)]);
+        var ignored = Region.Peers.Where(p => p.Id != Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner));
+        _raft.Ignore([.. ignored.Select(p => p.Id)]);
     }
 
     /// <summary>
@@ -219,7 +237,7 @@ internal sealed partial class Peer
             BecomeTombstone();
     }
 
-    /// <summary>Takes the leader's next step: raises the region's version, or removes an ignored peer.</summary>
+    /// <summary>Takes the leader's next step: raises the region's version, becomes a voter, or removes an ignored peer.</summary>
     private void Recover()
     {
         // A region that is about to merge keeps its peers and its version. The merge will be rolled back.
@@ -227,6 +245,9 @@ internal sealed partial class Peer
             return;
         if (Region.RegionEpoch.Version < _minVersion)
             Merge.ProposeNextVersion();
+        else if (Self.Role == PeerRole.Learner)
+            ProposeChangePeers(null,
+                new ChangePeerV2Request { Changes = { new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = Self } } });
         // Learners go first. If this leader restarts when the lost voters are gone, it ignores no peer any more.
         else if (Region.Peers.Where(p => _raft.IgnoredMembers.Contains(p.Id)).MaxBy(p => p.Role == PeerRole.Learner) is { } gone)
             ProposeChangePeers(null,

@@ -183,6 +183,12 @@ internal sealed partial class Peer
     /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
     public void ProvideSnapshot(ulong to, Region? region, ulong index)
     {
+        _delegates.OnMade(to, region, index);
+        AnnounceSnapshot(to, region, index);
+    }
+
+    private void AnnounceSnapshot(ulong to, Region? region, ulong index)
+    {
         if (region is null || _raft.TermAt(index) is not { } term)
         {
             _raft.ReportSnapshot(to, delivered: false);
@@ -197,7 +203,11 @@ internal sealed partial class Peer
     }
 
     /// <summary>Notes that a follower has pulled the whole snapshot, has given up, or has not responded for too long.</summary>
-    public void ReportSnapshot(ulong to, bool delivered) => _raft.ReportSnapshot(to, delivered);
+    public void ReportSnapshot(ulong to, bool delivered)
+    {
+        _delegates.OnEnded(to, delivered);
+        _raft.ReportSnapshot(to, delivered);
+    }
 
     private void OnSnapshotAnnounced(RaftMessage message, TimeSpan now)
     {
@@ -208,9 +218,11 @@ internal sealed partial class Peer
             _raft.Step(message.Message, now);
         else if (_pulling is null)
             BeginPull(message);
-        else if (message.Message.Term > _pulling.Message.Term && !RaftNode.IsPeerSnapshot(_pulling.Message))
+        else if ((message.Message.Term > _pulling.Message.Term && !RaftNode.IsPeerSnapshot(_pulling.Message))
+            || (message.Message.Term == _pulling.Message.Term && _pulling.SnapshotStoreId != 0 && message.SnapshotStoreId == 0))
         {
             // Raft would ignore the earlier leader's snapshot. If that leader has stopped, the pull would only end by a timeout.
+            // So would one from a delegate that the leader has given up.
             _nextPull = message;
             Out.CancelPull = true;
         }
@@ -301,6 +313,7 @@ internal sealed partial class Peer
             $"{RegionName}, peer {Self.Id}: a snapshot was installed, but no installation was requested");
         Region = region;
         Merge.OnSnapshotInstalled();
+        _delegates.OnSnapshotInstalled();
         _compactedIndex = ready.Snapshot.Metadata.Index;
         Self = RegionState.FindPeer(region, Self.Id) ?? Self;
         State = PeerState.Normal;

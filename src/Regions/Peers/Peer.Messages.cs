@@ -45,6 +45,8 @@ internal sealed partial class Peer
             return;
         }
 
+        if (message.DelegatedSnapshot is { } delegated)
+            _delegates.Step(message.FromPeer, delegated);
         // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it will hear from the
         // next leader.
         if (message.ExtraMsg is { } extra)
@@ -144,6 +146,8 @@ internal sealed partial class Peer
         // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot has become urgent.
         if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)
             envelope.SnapshotIsUrgent = RaftNode.IsPeerSnapshot(message) || _raft.IsSnapshotUrgent(message.To);
+        if (message.Snapshot is { Metadata.Index: var index })
+            envelope.SnapshotStoreId = _delegates.SourceOf(message.To, index);
         if (IsInitialized && MayCreatePeer(message))
         {
             // A store without this peer sees from the range whether to create the peer or to wait for its own split, which creates it.

@@ -13,9 +13,6 @@ namespace TiKvActors.Regions.Peers;
 // Client requests: checks them in TiKV's order, combines writes into entries, and answers when the outcome of a proposal is known.
 internal sealed partial class Peer
 {
-    /// <summary>The number of ticks without a leader after which this peer refuses requests.</summary>
-    private const int MaxHoldTicks = 2;
-
     /// <summary>This peer's proposals whose outcome is not known yet, ascending by index.</summary>
     private readonly LinkedList<Proposal> _proposals = [];
 
@@ -249,6 +246,9 @@ internal sealed partial class Peer
 
     // A transfer or an election usually ends within milliseconds, so requests are held meanwhile. Then this peer serves them, or names the
     // new leader. Clients that were refused at once would pause, and guess which peer to ask next.
+
+    /// <summary>The number of ticks without a leader after which this peer refuses requests.</summary>
+    private int MaxHoldTicks => 2 + _config.Topology.ExtraTicks;
 
     private bool IsBetweenLeaders => _raft.LeaderId == 0 || _raft.IsTransferring;
 

@@ -34,6 +34,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
     private readonly LogSegments _segments;
+    private readonly SnapshotDelegates _delegates;
 
     /// <summary>
     /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every garbage collection.
@@ -83,6 +84,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         Reads = new PeerReads(this, _raft, config, random);
         Hibernation = new PeerHibernation(this, _raft, config);
         Merge = new PeerMerge(this, _raft, config, initial.Merge);
+        _delegates = new SnapshotDelegates(this, _raft, config, AnnounceSnapshot);
         Scheduler = new TxnScheduler(this, config);
     }
 
@@ -202,6 +204,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             TickCompaction();
         }
 
+        _delegates.Tick();
         Merge.Tick();
         Hibernation.Tick();
     }
@@ -276,7 +279,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             OnLogRead(read);
         foreach (var request in ready.SnapshotRequests)
         {
-            Out.SnapshotRequests = [.. Out.SnapshotRequests, request];
+            if (!_delegates.TryDelegate(request.To))
+                Out.SnapshotRequests = [.. Out.SnapshotRequests, request];
             Merge.OnSnapshotNeeded(request.To);
         }
     }

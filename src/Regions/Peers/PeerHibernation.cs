@@ -33,6 +33,9 @@ internal interface IPeerForHibernation : IPeerView
 /// </summary>
 internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, PeerConfig config)
 {
+    /// <summary>A region stays awake this many times as long if sites are far apart, because the first read has to cross them.</summary>
+    private const int FarFactor = 10;
+
     /// <summary>The followers that have agreed to the leader's hibernate request <see cref="_requestNumber"/>.</summary>
     private readonly HashSet<ulong> _agreed = [];
 
@@ -84,7 +87,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     /// their heartbeats would keep the other stores busy.
     /// </summary>
     private int QuietTicksBeforeSleep =>
-        _hadActivity ? config.HibernateAfterTicks : Math.Min(config.HibernateAfterTicks, config.Raft.QuietHeartbeatTicks);
+        _hadActivity ? config.HibernateAfterTicks * (config.Topology.ExtraTicks > 0 ? FarFactor : 1)
+        : Math.Min(config.HibernateAfterTicks, config.Raft.QuietHeartbeatTicks);
 
     private bool IsIdle => peer.IsIdle && !_isKeptAwake;
 
@@ -106,7 +110,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         _quietTicks = IsIdle && raft.IsQuiet ? _quietTicks + 1 : 0;
         if (_quietTicks < QuietTicksBeforeSleep)
             return;
-        _quietTicks = 0;
+        // The next request would make the answers from far sites void.
+        _quietTicks = -config.Topology.ExtraTicks;
         peer.CompactIdleLog();
         _isRequestDue = true;
     }

@@ -52,7 +52,7 @@ internal static class PeerMessage
     /// <summary>
     /// Tells the peer that its region can go on only if it ignores stores that are lost: see <see cref="Peer.IgnoreStores"/>.
     /// </summary>
-    public sealed record IgnoreStores(RegionEpoch Epoch, IReadOnlyCollection<ulong> StoreIds, ulong MinVersion);
+    public sealed record IgnoreStores(RegionEpoch Epoch, IReadOnlyCollection<ulong> StoreIds, ulong MinVersion, bool IsHeir);
 
     /// <summary>Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="Peer.GiveUp"/>.</summary>
     public sealed record GiveUp(RegionEpoch Epoch);

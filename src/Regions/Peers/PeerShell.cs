@@ -224,7 +224,7 @@ internal sealed partial class PeerShell
                 _peer.Hibernation.WakeByStore(wake.LostStoreId, _host.Now);
                 break;
             case PeerMessage.IgnoreStores lost:
-                _peer.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, _host.Now);
+                _peer.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, _host.Now, lost.IsHeir);
                 break;
             case PeerMessage.GiveUp last:
                 _peer.GiveUp(last.Epoch);

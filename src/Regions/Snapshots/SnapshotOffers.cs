@@ -20,13 +20,31 @@ internal sealed class SnapshotOffers<TPeer>(
 {
     private sealed class Offer(IRegionSnapshotReader reader, TPeer peer, TimeSpan now)
     {
+        /// <summary>The chunks that were read, and that the receiver may still request.</summary>
+        private readonly List<SnapshotChunk> _unstored = [];
+        private ulong _read;
+
         public IRegionSnapshotReader Reader => reader;
 
         public TPeer Peer => peer;
 
         public TimeSpan LastUsed { get; set; } = now;
 
-        public bool IsComplete { get; set; }
+        public bool IsComplete { get; private set; }
+
+        /// <returns>Null if the snapshot has fewer chunks.</returns>
+        public SnapshotChunk? Read(SnapshotChunkRequest request)
+        {
+            _unstored.RemoveAll(chunk => chunk.Index < request.Stored);
+            while (!IsComplete && _read <= request.Chunk && _unstored.Count < SnapshotPull.MaxWindow)
+            {
+                _unstored.Add(reader.ReadChunk(_read++));
+                IsComplete = _unstored[^1].Last;
+            }
+
+            return IsComplete && request.Chunk >= _read ? null : _unstored.Find(chunk => chunk.Index == request.Chunk)
+                ?? throw new InvalidOperationException($"chunk {request.Chunk} was requested out of turn");
+        }
     }
 
     private readonly Dictionary<(ulong RegionId, ulong ToPeer), Offer> _open = [];
@@ -67,7 +85,8 @@ internal sealed class SnapshotOffers<TPeer>(
         }
     }
 
-    public SnapshotChunkResponse Serve(SnapshotChunkRequest request, TimeSpan now)
+    /// <returns>Null if the snapshot has fewer chunks.</returns>
+    public SnapshotChunkResponse? Serve(SnapshotChunkRequest request, TimeSpan now)
     {
         var key = request.Key;
         var response = new SnapshotChunkResponse
@@ -86,12 +105,12 @@ internal sealed class SnapshotOffers<TPeer>(
         offer.LastUsed = now;
         try
         {
-            var chunk = offer.Reader.ReadChunk(request.Chunk);
+            if (offer.Read(request) is not { } chunk)
+                return null;
             engine.FailPoints.Hit(StoreFailPoints.ChunkRead);
             response.Rows.AddRange(chunk.Rows);
             response.Cf = ColumnFamilies.NameOf(chunk.Family);
             response.Last = chunk.Last;
-            offer.IsComplete |= chunk.Last;
         }
         catch (Exception e)
         {

@@ -6,11 +6,14 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Receives one announced snapshot into staging/, chunk by chunk. The receiver sets the pace: it requests the next chunk when the last one
-/// is on disk. Not thread-safe; writes to the disk.
+/// Receives one announced snapshot into staging/, chunk by chunk. The receiver sets the pace: it requests another chunk when one
+/// is on disk. Over a long link, several are under way at once. Not thread-safe; writes to the disk.
 /// </summary>
 internal sealed class SnapshotPull : IDisposable
 {
+    /// <summary>The most chunks that are requested, but not stored yet.</summary>
+    public const int MaxWindow = 32;
+
     private const int MaxTimeouts = 3;
 
     private readonly ulong _clusterId;
@@ -18,6 +21,10 @@ internal sealed class SnapshotPull : IDisposable
     private readonly RaftMessage _announcement;
     private readonly SnapshotKey _key;
     private readonly IStagedSnapshot _staged;
+
+    /// <summary>Chunks that have overtaken an earlier one.</summary>
+    private readonly Dictionary<ulong, SnapshotChunk> _early = [];
+    private ulong _requested;
     private int _timeouts;
 
     public SnapshotPull(IDataEngine engine, ulong clusterId, ulong storeId, RaftMessage announcement)
@@ -36,12 +43,16 @@ internal sealed class SnapshotPull : IDisposable
 
     public ulong RegionId => _key.RegionId;
 
-    public ulong FromStoreId => _announcement.FromPeer.StoreId;
+    public ulong FromStoreId => SourceOf(_announcement);
 
     public bool IsComplete => _staged.IsComplete;
 
     /// <summary>Whether the region has no majority without this snapshot. Neither store limits its rate then.</summary>
     public bool IsUrgent { get; set; }
+
+    /// <summary>Returns the store that has the rows of an announced snapshot.</summary>
+    public static ulong SourceOf(RaftMessage announcement) =>
+        announcement.SnapshotStoreId != 0 ? announcement.SnapshotStoreId : announcement.FromPeer.StoreId;
 
     /// <summary>Deletes the staged chunks if the pull is incomplete.</summary>
     public void Dispose()
@@ -53,18 +64,29 @@ internal sealed class SnapshotPull : IDisposable
 
     public bool IsFor(SnapshotChunkResponse response) => response.Key.Equals(_key);
 
-    /// <summary>Returns the request for the next chunk.</summary>
-    public SnapshotChunkRequest NextRequest() => new()
+    /// <summary>Returns the requests after which this many chunks are under way.</summary>
+    public IEnumerable<SnapshotChunkRequest> TakeRequests(int window)
     {
-        Header = StoreProtocol.Header(_clusterId, _storeId, FromStoreId),
-        Key = _key,
-        Chunk = _staged.NextChunk,
-        IsUrgent = IsUrgent,
-    };
+        for (_requested = Math.Max(_requested, _staged.NextChunk); (long)(_requested - _staged.NextChunk) < window;)
+        {
+            yield return new SnapshotChunkRequest
+            {
+                Header = StoreProtocol.Header(_clusterId, _storeId, FromStoreId),
+                Key = _key,
+                Chunk = _requested++,
+                Stored = _staged.NextChunk,
+                IsUrgent = IsUrgent,
+            };
+        }
+    }
 
     /// <summary>Counts a timeout while waiting for a chunk.</summary>
-    /// <returns>Why the pull has failed; null if the request has to be repeated.</returns>
-    public string? CountTimeout() => ++_timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
+    /// <returns>Why the pull has failed; null if the requests have to be repeated.</returns>
+    public string? CountTimeout()
+    {
+        _requested = 0;
+        return ++_timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
+    }
 
     /// <param name="isNew">False for a duplicate answer to a repeated request. The caller then sends no new request.</param>
     /// <returns>
@@ -80,12 +102,14 @@ internal sealed class SnapshotPull : IDisposable
         var families = ColumnFamilies.Of(RegionId).Where(f => ColumnFamilies.NameOf(f) == response.Cf).ToList();
         if (families.Count == 0)
             return $"chunk {response.Chunk} is from column family {response.Cf}, which region {RegionId} does not use";
-        if (response.Chunk != _staged.NextChunk)
+        if (response.Chunk < _staged.NextChunk || response.Chunk >= _staged.NextChunk + MaxWindow
+            || !_early.TryAdd(response.Chunk, new SnapshotChunk(response.Chunk, families[0], response.Rows, response.Last)))
             return null;
         isNew = true;
         try
         {
-            _staged.Add(new SnapshotChunk(response.Chunk, families[0], response.Rows, response.Last));
+            while (_early.Remove(_staged.NextChunk, out var chunk))
+                _staged.Add(chunk);
             return null;
         }
         catch (Exception e)

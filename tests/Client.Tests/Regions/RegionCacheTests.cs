@@ -117,6 +117,18 @@ public class RegionCacheTests
         Assert.Equal(2ul, cached.Target.Id);
     }
 
+    [Fact]
+    public void Another_site_is_asked_after_a_silence_but_every_voter_gets_its_turn()
+    {
+        var peers = Enumerable.Range(1, 5).Select(id => new Peer { Id = (ulong)id, StoreId = (ulong)id });
+        var cached = CachedRegion.Create(_keys, new Region { Id = 1, RegionEpoch = new RegionEpoch(), Peers = { peers } }, null)!;
+        foreach (var expected in new ulong[] { 1, 4, 2, 5, 3, 4, 1 })
+        {
+            Assert.Equal(expected, cached.Target.Id);
+            cached.SwitchToNextVoter(cached.Target, store => store <= 3 ? "a" : "b");
+        }
+    }
+
     private CachedRegion Insert(ulong id, string start, string end, ulong version, ulong confVer = 1)
     {
         var region = Make(id, start, end, version, confVer);

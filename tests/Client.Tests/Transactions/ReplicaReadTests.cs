@@ -1,5 +1,6 @@
 using TiKvActors.Client.Tests.Matrix;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Client.Tests.Transactions;
 
@@ -35,6 +36,36 @@ public class ReplicaReadTests
 
         Assert.Equal(asked, string.Join(' ', _cluster.KvRequests.Select(r => r.Address).Distinct().Order()));
         Assert.All(_cluster.KvRequests, r => Assert.Equal(r.Address != "n1:1", r.Request.Context.ReplicaRead));
+    }
+
+    [Theory]
+    [InlineData("z3", "n3:3")]
+    [InlineData("elsewhere", "n2:2")]
+    public async Task Client_with_a_site_reads_there_or_else_from_the_fastest_one(string site, string nearest)
+    {
+        _cluster.OnKv = (address, _, _, _) =>
+        {
+            _time.Pass(TimeSpan.FromMilliseconds(address == "n2:2" ? 10 : 50));
+            return Task.FromResult<IRegionResponse?>(null);
+        };
+        await using var tikv = await _cluster.ConnectAsync(o => o with { Site = site });
+        var snapshot = await tikv.Transactions.SnapshotAsync(new SnapshotOptions { ReplicaRead = ReplicaRead.Mixed });
+        for (var i = 0; i < 100; i++)
+            await snapshot.GetAsync("a".B());
+        Assert.InRange(_cluster.KvRequests.Count(r => r.Address == nearest), 90, 100);
+    }
+
+    [Fact]
+    public async Task Stale_snapshot_needs_no_answer_of_PD_if_the_last_one_is_newer()
+    {
+        await using var tikv = await _cluster.ConnectAsync();
+        _time.Pass(TimeSpan.FromMinutes(1));
+        var last = (await tikv.Transactions.SnapshotAsync()).Timestamp;
+        _cluster.OnPd = (_, _, attempt) => new TaskCompletionSource<IPdResponse?>().Task.WaitAsync(attempt);
+        _time.Pass(TimeSpan.FromSeconds(4));
+        Assert.Equal(
+            1000ul, (last >> 18) - (_time.Run(() => tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(5))).Timestamp >> 18));
+        Assert.ThrowsAny<TikvException>(() => _time.Run(() => tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(3))));
     }
 
     [Fact]

@@ -572,7 +572,7 @@ test('operators by HTTP', async () => {
 
 test('placement rules by HTTP', async () => {
   const rule = {
-    group_id: 'pd', id: 'some', start_key: hex('p2'), end_key: hex('p4'), role: 'voter', count: 3,
+    group_id: 'pd', id: 'some', start_key: hex('p2'), end_key: hex('p4'), role: 'voter', count: 3, index: 1, override: true,
     label_constraints: [{ key: 'disk', op: 'notIn', values: ['tape'] }],
   };
   const names = async () => (await show('config/rules/group/pd')).map(r => r.id);
@@ -585,10 +585,10 @@ test('placement rules by HTTP', async () => {
   await succeeds('DELETE', 'config/rule/pd/other');
 
   for (const [why, change] of [
-    [/group_id must be pd/, { group_id: 'tiflash' }], [/role must be/, { role: 'leader' }], [/not hexadecimal/, { start_key: 'xyz' }],
+    [/role must be/, { role: 'witness' }], [/only 1 leader/, { role: 'leader' }], [/not hexadecimal/, { start_key: 'xyz' }],
     [/count must be/, { count: -1 }], [/only 3/, { count: 4 }], [/op must be/, { label_constraints: [{ key: 'disk', op: 'like' }] }],
-    [/does not support location_labels/, { location_labels: ['zone'] }], [/does not support index, override/, { index: 1, override: true }],
-    [/does not support except/, { label_constraints: [{ key: 'disk', op: 'notExists', except: 1 }] }], [/default rule can't be changed/, { id: 'default' }],
+    [/not one of the rule's location labels/, { isolation_level: 'zone' }], [/takes 6 stores/, { override: false }],
+    [/does not support except/, { label_constraints: [{ key: 'disk', op: 'notExists', except: 1 }] }], [/no rule for a leader or for voters/, { id: 'default' }],
   ]) await fails(400, why, 'POST', 'config/rule', { ...rule, ...change });
   await fails(400, /list of rules/, 'POST', 'config/rules/batch', rule);
   await fails(400, /action must be/, 'POST', 'config/rules/batch', [rule, { ...rule, action: 'move' }]);
@@ -596,6 +596,19 @@ test('placement rules by HTTP', async () => {
     for (const path of ['pd/other', 'tiflash/default']) await fails(404, /there is no placement rule/, method, `config/rule/${path}`);
   }
   assert.deepEqual([await names(), await show('config/rules/group/tiflash')], [['default'], []]);
+});
+
+test('a bundle of rules overrides the groups before it', async () => {
+  const range = { group_id: 'app', start_key: hex('p2'), end_key: hex('p4') };
+  const rules = [{ ...range, id: 'a', role: 'leader', count: 1 }, { ...range, id: 'b', role: 'follower', count: 2, location_labels: ['zone'] }];
+  const bundle = { group_id: 'app', group_index: 5, group_override: true, rules };
+  const ofKey = async key => (await show(`config/rules/key/${hex(key)}`)).map(r => r.id);
+  await succeeds('POST', 'config/placement-rule/app', bundle);
+  assert.deepEqual(await show('config/rule_group/app'), { id: 'app', index: 5, override: true });
+  assert.deepEqual((await show('config/placement-rule/app')).rules.map(r => r.role), ['leader', 'follower']);
+  assert.deepEqual([await ofKey('p3'), await ofKey('p4')], [['a', 'b'], ['default']]);
+  await succeeds('DELETE', 'config/placement-rule/app');
+  assert.deepEqual(await ofKey('p3'), ['default']);
 });
 
 test('the status port of a store', async () => {

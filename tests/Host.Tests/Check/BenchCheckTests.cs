@@ -31,6 +31,18 @@ public class BenchCheckTests
         Assert.EndsWith("verdict    linearizable\n", again.Output, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("raw")]
+    [InlineData("txn")]
+    [Trait("Tier", "Full")]
+    public async Task Histories_stay_correct_while_whole_sites_fail(string workload)
+    {
+        var (exitCode, output, error) = await RunAsync(
+            "bench", "check", "--sites", "a=2,b=2,c=1", "--delay", "a-b=30ms,a-c=80ms,b-c=80ms", "--workload", workload,
+            "--faults", "kill,partition,transfer,split", "--clients", "9", "--seed", "3");
+        Assert.True(exitCode == 0, error + output);
+    }
+
     [Fact]
     public async Task Recorded_stale_read_is_reported_with_exit_status_1()
     {

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using TiKvActors.Host.Playground;
 using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Host.Tests.Check;
@@ -98,11 +99,11 @@ public sealed class StoreRelayTests : IAsyncLifetime
     /// <summary>
     /// Returns the client, because only the client opens connections in these tests. Both ends of each connection belong to this process.
     /// </summary>
-    private Party? OwnerOf(int from, int to)
+    private Task<Party?> OwnerOf(Socket accepted)
     {
         if (SocketOwners.Problem is null)
-            Assert.Equal(Environment.ProcessId, SocketOwners.Find(from, to, [Environment.ProcessId]));
-        return _client;
+            Assert.Equal(Environment.ProcessId, SocketOwners.Find(accepted, [Environment.ProcessId]));
+        return Task.FromResult<Party?>(_client);
     }
 
     private async Task<(Socket Dialling, Socket Accepted)> ConnectAsync()
@@ -113,7 +114,7 @@ public sealed class StoreRelayTests : IAsyncLifetime
 
     private async Task<Socket> DialAsync()
     {
-        var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(IPAddress.Loopback, _relay.Port);
         return socket;
     }

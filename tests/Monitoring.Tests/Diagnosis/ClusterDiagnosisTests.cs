@@ -34,6 +34,17 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Report_says_what_the_loss_of_nodes_and_of_each_site_would_stop()
+    {
+        foreach (var (node, site) in _report.Nodes.Zip("abcc"))
+            node.Site = $"{site}";
+        Diagnose();
+        Assert.Equal(
+            ["any one node: ", "any two nodes: PD and 30 regions", "site a: ", "site b: ", "site c: 10 regions"],
+            _report.Survival.Select(s => $"{s.Failure}: {s.Stops}"));
+    }
+
+    [Fact]
     public void Backup_schedule_has_one_finding_for_its_worst_problem()
     {
         var status = new BackupScheduleStatus { Record = new BackupScheduleRecord { Spec = new BackupScheduleSpec { Name = "daily" } } };

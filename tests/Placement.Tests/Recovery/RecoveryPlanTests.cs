@@ -34,12 +34,14 @@ public sealed partial class RecoveryPlanTests
         }
 
         Assert.Equal("plan", words[0]);
-        var plan = RecoveryPlan.Make(_stores, words.Skip(1).Select(ulong.Parse).Contains);
+        var plan = RecoveryPlan.Make(_stores, words.Skip(1).Select(ulong.Parse).Contains, learnerIndex: (store, _) => 100 - store);
         _stores.Clear();
         var output = new StringBuilder();
         foreach (var region in plan.Regions)
             output.Append(
                 $"recover {region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n");
+        foreach (var region in plan.Regions.Where(r => plan.Heirs.ContainsKey(r.Id)))
+            output.Append($"the learner on store {plan.Heirs[region.Id]} takes over {region.Id}\n");
         foreach (var range in plan.LostRanges)
             output.Append($"lost {Range(range.StartKey, range.EndKey)}\n");
         foreach (var (store, region, kind) in plan.Leftovers)

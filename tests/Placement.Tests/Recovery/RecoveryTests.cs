@@ -162,23 +162,25 @@ public sealed class RecoveryTests
         Assert.Equal([created], _pd.Regions.All.Select(r => r.Region));
     }
 
-    /// <summary>All voters are lost, and every remaining store has a learner.</summary>
+    /// <summary>Every remaining store has a learner that has missed a split, and so can't take over.</summary>
     [Fact]
     public void Learners_are_given_up_if_they_keep_all_stores_from_taking_an_empty_region()
     {
-        LeaveLearners(1, 2, 3);
+        _stores[1] = [Left(1, "", "g", PeerRole.Voter, 1), Left(2, "m", "", PeerRole.Learner, 1)];
+        _stores[2] = [Left(3, "", "m", PeerRole.Learner, 2, 3), Left(4, "t", "", PeerRole.Voter, 2)];
+        _stores[3] = [_stores[2][0]];
         Until(a => a.WaitsForStoreIds.Count == 0 && a.LostRanges.Count == 1, confirmed: true, false, 4, 5);
         Pass(TimeSpan.FromSeconds(2));
         Until(a => a.WaitsForStoreIds.Count == 0, confirmed: true, false, 4, 5);
-        Assert.All(_stores.Values, s => Assert.Single(s));
+        Assert.Equal(5, _stores.Values.Sum(s => s.Count));
         Until(_ => _created.Count > 0, confirmed: true, true, 4, 5);
-        Assert.All(_stores.Values, s => Assert.Empty(s));
+        Assert.Equal([PeerRole.Voter, PeerRole.Voter], _stores.Values.SelectMany(s => s).Select(r => r.Peers[0].Role));
     }
 
     [Fact]
     public void Learner_is_given_up_when_its_range_has_a_new_region_elsewhere()
     {
-        LeaveLearners(1);
+        (_stores[1], _stores[2], _stores[3]) = ([Left(1, "", "", PeerRole.Learner, 1)], [Left(2, "t", "", PeerRole.Voter, 2)], []);
         Until(_ => _created.Count > 0, confirmed: true, true, 4, 5);
         Assert.Single(_stores[1]);
         var (store, created) = _created[0];
@@ -186,22 +188,22 @@ public sealed class RecoveryTests
         _stores[store].Add(created);
         Until(a => a is { WaitsForStoreIds.Count: 0, LostRanges.Count: 0 }, confirmed: true, true, 4, 5);
         Assert.Empty(_stores[1]);
-        Assert.Equal([created], _stores[store]);
+        Assert.Contains(created, _stores[store]);
     }
 
-    private void LeaveLearners(params ulong[] stores)
+    /// <summary>Returns a region with voters, or an older one with learners whose voter was on store 4.</summary>
+    private static Region Left(ulong number, string start, string end, PeerRole role, params ulong[] stores) => new()
     {
-        var region = _region.Clone();
-        region.RegionEpoch.ConfVer++;
-        region.Peers.Remove(region.Peers.Single(p => p.StoreId == 1));
-        region.Peers.Add(stores.Select(s => new Peer { Id = 100 + s, StoreId = s, Role = PeerRole.Learner }));
-        foreach (var (id, regions) in _stores)
+        Id = 100_000 + number,
+        StartKey = ByteString.CopyFromUtf8(start),
+        EndKey = ByteString.CopyFromUtf8(end),
+        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = role == PeerRole.Voter ? 3u : 2 },
+        Peers =
         {
-            regions.Clear();
-            if (stores.Contains(id))
-                regions.Add(region);
-        }
-    }
+            stores.Select(store => new Peer { Id = 200_000 + 10 * number + store, StoreId = store, Role = role }),
+            role == PeerRole.Voter ? [] : new[] { new Peer { Id = 300_000 + number, StoreId = 4 } },
+        },
+    };
 
     [Fact]
     public void Many_lost_ranges_get_their_regions_in_several_steps()

@@ -38,9 +38,7 @@ public sealed class PlacementRulesTests
         return rule;
     }
 
-    private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) =>
-        cluster.Ask<ChangePlacementRuleResponse>(
-            new ChangePlacementRuleRequest { Header = cluster.Header, Rule = rule, Remove = remove }).Header.Error?.Message ?? "";
+    private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) => cluster.ChangeRules([rule], remove);
 
     /// <summary>Returns each region's start key and stores, for example <c>k 1 2 3+4</c> if store 4 has a learner.</summary>
     private static string Show(SimulatedCluster cluster) => string.Join(", ", cluster.Ask<ListRegionsResponse>(
@@ -54,6 +52,81 @@ public sealed class PlacementRulesTests
     private static string Why(SimulatedCluster cluster, int region) =>
         cluster.Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] })
             .Findings.Single(f => f.Kind == "replicas").Conclusion;
+
+    private static PlacementRule InZone(string zone, string role, uint count) =>
+        new(Rule($"{role}-{zone}", "-", count, labels: $"zone={zone}"))
+        {
+            Group = PlacementRule.DefaultGroup,
+            Index = 1,
+            Override = role == "leader",
+            RoleName = role,
+        };
+
+    private static SimulatedCluster OverThreeZones(params string[] schedulers)
+    {
+        var cluster = new SimulatedCluster($"{SixStores} region 5 6 3 size=60 times=12", null, schedulers);
+        Assert.Equal("", cluster.ChangeRules(
+            [InZone("a", "leader", 1), InZone("a", "voter", 1), InZone("b", "voter", 2), InZone("c", "follower", 1)]));
+        return cluster.Run(TimeSpan.FromMinutes(10));
+    }
+
+    private static void AssertLeadersOn(string stores, SimulatedCluster cluster) =>
+        Assert.All(cluster.Regions.Split(", "), region => Assert.Contains(region[0], stores));
+
+    [Fact]
+    public void Rules_add_up_and_no_scheduler_breaks_them()
+    {
+        var cluster = OverThreeZones("balance-leader", "balance-region", "shuffle-leader", "shuffle-region");
+        cluster.RestartPd();
+        for (var second = 0; second < 120; second++)
+        {
+            AssertLeadersOn("12", cluster.Run(TimeSpan.FromSeconds(1)));
+            Assert.All(Show(cluster).Split(", "), region => Assert.Matches(@"1 2 3 4 [56](\+[56])?$", region));
+        }
+
+        Assert.Contains("By placement rule follower-c: 1 follower on stores with zone=c", Why(cluster, 0));
+    }
+
+    [Fact]
+    public void Leaders_go_to_voters_rather_than_followers_and_return_when_their_zone_is_back()
+    {
+        var cluster = OverThreeZones("balance-leader");
+        cluster.Kill(1);
+        cluster.Kill(2);
+        AssertLeadersOn("34", cluster.Run(TimeSpan.FromMinutes(2)));
+        cluster.StartStore(1, "zone=a");
+        AssertLeadersOn("34", cluster.Run(TimeSpan.FromSeconds(5)));
+        AssertLeadersOn("1", cluster.Run(TimeSpan.FromSeconds(25)));
+    }
+
+    [Fact]
+    public void Rules_that_contradict_each_other_are_refused_as_a_whole()
+    {
+        var cluster = OverThreeZones();
+        Assert.Contains("would both want the leader", Set(cluster, new(InZone("c", "leader", 1)) { Override = false }));
+        Assert.Contains("takes 7 stores, but only 6 fit", cluster.ChangeRules([InZone("c", "learner", 1), InZone("b", "learner", 1)]));
+        Assert.DoesNotContain("learner", Why(cluster, 0));
+    }
+
+    [Fact]
+    public void Rule_has_its_own_isolation_level()
+    {
+        var cluster = new SimulatedCluster($"{SixStores} region 1 2 3");
+        Assert.Equal("", Set(cluster, new(Rule("apart", "k-", 3)) { LocationLabels = { "zone" }, IsolationLevel = "zone" }));
+        Assert.Matches("^1 2 3, k [12] 3 [56]$", Show(cluster.Run(TimeSpan.FromMinutes(2))));
+    }
+
+    [Fact]
+    public void Learners_are_balanced()
+    {
+        var cluster = new SimulatedCluster(
+            "store 1 zone=a\nstore 2 zone=a\nstore 3 zone=a\nstore 4 zone=b\nregion 1 2 3 size=60 times=40", null, "balance-region");
+        Assert.Equal("", cluster.ChangeRules([InZone("a", "leader", 1), InZone("a", "voter", 2), InZone("b", "learner", 1)]));
+        cluster.Run(TimeSpan.FromMinutes(10)).StartStore(5, "zone=b");
+        var regions = Show(cluster.Run(TimeSpan.FromMinutes(10))).Split(", ");
+        Assert.All(regions, region => Assert.Matches(@"1 2 3\+[45]$", region));
+        Assert.InRange(regions.Count(region => region.EndsWith('5')), 15, 25);
+    }
 
     [Fact]
     public void Range_gets_regions_of_its_own_with_more_replicas()
@@ -233,7 +306,7 @@ public sealed class PlacementRulesTests
         var cluster = new SimulatedCluster($"{SixStores} region 1 2 3");
         Assert.Contains("at least 1 voter", Set(cluster, Rule("x", "-", 0)));
         Assert.Contains("its end must come after its start", Set(cluster, Rule("x", "b-a", 3)));
-        Assert.Contains("use voter or learner", Set(cluster, Rule("x", "-", 3, PeerRole.DemotingVoter)));
+        Assert.Contains("use leader, voter, follower, learner", Set(cluster, Rule("x", "-", 3, PeerRole.DemotingVoter)));
         Assert.Contains("can't be the id", Set(cluster, Rule("a b", "-", 3)));
         Assert.Contains("max-replicas", Set(cluster, Rule("default", "-", 3)));
         Assert.Equal(
@@ -242,7 +315,7 @@ public sealed class PlacementRulesTests
             Set(cluster, Rule("x", "-", 3, labels: "zone=c")));
         Assert.Contains("there is no such store", Set(cluster, Rule("x", "-", labels: "zone=z9")));
         Assert.Contains("wants 7 voters, but there are only 6", Set(cluster, Rule("x", "-", 7)));
-        Assert.Contains("That takes 7 stores, but the two allow only 6", Set(cluster, Rule("x", "-", 4, PeerRole.Learner)));
+        Assert.Contains("That takes 7 stores, but only 6 fit", Set(cluster, Rule("x", "-", 4, PeerRole.Learner)));
         Assert.Equal("", Set(cluster, Rule("orders", "b-d", 5)));
         Assert.Contains("rule orders has the same range", Set(cluster, Rule("x", "b-d", 3)));
         Assert.Contains("rule orders has a part of this range", Set(cluster, Rule("x", "c-e", 3)));

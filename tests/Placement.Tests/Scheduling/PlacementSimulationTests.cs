@@ -28,6 +28,47 @@ public sealed class PlacementSimulationTests
         }
     }
 
+    /// <summary>The rules overlap, so a store that is given to the first one that it suits may be missing in another.</summary>
+    [Fact]
+    public void Rules_that_add_up_are_accepted_and_met_exactly_if_some_assignment_of_stores_meets_them()
+    {
+        var stores = Enumerable.Range(1, 7).ToArray();
+        var accepted = 0;
+        for (var seed = 1; seed <= 200; seed++)
+        {
+            var random = new Random(seed);
+            var cluster = new SimulatedCluster(
+                string.Join('\n', stores.Select(id => $"store {id} {Labels(id)}").Append("region 1 2 3 size=60 times=3")),
+                null, "balance-leader", "balance-region");
+            var rules = Enumerable.Range(0, 4).Select(n => new PlacementRule
+            {
+                Group = PlacementRule.DefaultGroup,
+                Id = n == 0 ? PlacementRule.DefaultId : $"r{n}",
+                RoleName = PlacementRule.RoleNames[n == 0 ? 0 : random.Next(1, 4)],
+                Count = n == 0 ? 1 : (uint)random.Next(1, 3),
+                Constraints = { NewRule(random).Constraints },
+            }).ToList();
+            var refusal = cluster.ChangeRules(rules);
+            Assert.True(
+                refusal.Length == 0 == Fit([.. rules.SelectMany(r => Enumerable.Repeat(r, (int)r.Count))], stores), $"{seed}: {refusal}");
+            if (refusal.Length > 0)
+                continue;
+            accepted++;
+            var steps = cluster.Run(TimeSpan.FromMinutes(5)).Steps;
+            Assert.True(steps == cluster.Run(TimeSpan.FromMinutes(1)).Steps, $"seed {seed} does not come to rest");
+            var regions = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions;
+            Assert.All(
+                regions, r => Assert.True(r.Problems.Count == 0, $"seed {seed}: {r.Problems} {r.Region.Peers} {string.Join('\n', rules)}"));
+        }
+
+        Assert.InRange(accepted, 50, 190);
+
+        static bool Fit(PlacementRule[] replicas, int[] free) => replicas is [] || free.Any(store =>
+            replicas[0].Constraints.All(
+                c => Labels(store).Split(' ').Contains($"{c.Key}={c.Values[0]}") == (c.Operator == LabelOperator.In))
+            && Fit(replicas[1..], [.. free.Except([store])]));
+    }
+
     private static void Run(Random random)
     {
         var stores = random.Next(5, 9);
@@ -57,8 +98,7 @@ public sealed class PlacementSimulationTests
                     break;
                 default:
                     // PD refuses many of these rules.
-                    cluster.Ask<ChangePlacementRuleResponse>(
-                        new ChangePlacementRuleRequest { Header = cluster.Header, Rule = NewRule(random), Remove = random.Next(4) == 0 });
+                    cluster.ChangeRules([NewRule(random)], remove: random.Next(4) == 0);
                     break;
             }
 

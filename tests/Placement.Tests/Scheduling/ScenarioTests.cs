@@ -89,10 +89,12 @@ public sealed class ScenarioTests
                 () => Ask<ChangePlacementRuleResponse>(new ChangePlacementRuleRequest
                 {
                     Header = _cluster.Header,
-                    Rule = new()
+                    Changes =
                     {
-                        Id = key,
-                        Constraints = { new LabelConstraint { Key = key, Operator = LabelOperator.In, Values = { value } } },
+                        new PlacementRuleChanged
+                        {
+                            Rule = new() { Id = key, Constraints = { new LabelConstraint { Key = key, Values = { value } } } },
+                        },
                     },
                 }),
             ["scheduler", var verb, var name, ..] => () => Ask<ChangeSchedulerResponse>(new ChangeSchedulerRequest

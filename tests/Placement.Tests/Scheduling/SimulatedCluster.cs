@@ -124,7 +124,8 @@ internal sealed class SimulatedCluster
         _silent.Add(storeId);
         foreach (var region in _regions.Values.Where(r => r.Leader == storeId))
         {
-            region.Leader = region.Config.Peers.First(p => p.StoreId != storeId && p.Role != PeerRole.Learner).StoreId;
+            region.Leader = region.Config.Peers.OrderBy(p => _silent.Contains(p.StoreId))
+                .First(p => p.StoreId != storeId && p.Role != PeerRole.Learner).StoreId;
             region.Term++;
         }
     }
@@ -193,6 +194,14 @@ internal sealed class SimulatedCluster
 
     /// <summary>Splits a region as its leader would.</summary>
     public void Split(ulong regionId, string key) => Split(_regions[regionId], [ByteString.CopyFromUtf8(key)]);
+
+    /// <returns>Why PD refuses; empty if it doesn't.</returns>
+    public string ChangeRules(IEnumerable<PlacementRule> rules, bool remove = false) => Ask<ChangePlacementRuleResponse>(
+        new ChangePlacementRuleRequest
+        {
+            Header = Header,
+            Changes = { rules.Select(rule => new PlacementRuleChanged { Rule = rule, Removed = remove }) },
+        }).Header.Error?.Message ?? "";
 
     public T Ask<T>(object request) where T : IPdResponse
     {
@@ -364,6 +373,8 @@ internal sealed class SimulatedCluster
             return;
         if (step.TransferLeader is { } transfer)
         {
+            if (_silent.Contains(transfer.Peer.StoreId))
+                return;
             (region.Leader, region.Term) = (transfer.Peer.StoreId, region.Term + 1);
         }
         else if (step.ChangePeerV2 is { } changes)

@@ -144,6 +144,31 @@ public sealed class RecoveryTests
     }
 
     [Fact]
+    public void Learner_takes_over_a_region_without_voters_only_if_PD_names_it()
+    {
+        var cluster = new PeerCluster(3);
+        var leader = cluster.Elect();
+        var learners = cluster.Replicas.Where(r => !r.Peer.IsLeader).ToList();
+        foreach (var learner in learners)
+        {
+            cluster.Submit(leader, Change(leader, (ConfChangeType.AddLearnerNode, learner.Peer.Self)));
+            cluster.Tick(5);
+        }
+
+        cluster.CutOff(leader.StoreId);
+        foreach (var learner in learners)
+            learner.Peer.IgnoreStores(learner.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0, cluster.Now);
+        cluster.Tick(100);
+        Assert.DoesNotContain(learners, learner => learner.Peer.IsLeader);
+
+        var heir = learners[1];
+        heir.Peer.IgnoreStores(heir.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0, cluster.Now, isHeir: true);
+        cluster.Tick(200);
+        Assert.True(heir.Peer.IsLeader);
+        Assert.Equal([(heir.StoreId, PeerRole.Voter)], heir.Peer.Region.Peers.Select(p => (p.StoreId, p.Role)));
+    }
+
+    [Fact]
     public void Peer_that_PD_gives_up_is_destroyed_unless_it_has_changed_or_leads()
     {
         var cluster = new PeerCluster(3);

@@ -52,14 +52,17 @@ internal sealed class SimReceiver
         _store.World.Coverage.Count("snapshots: pulled");
         if (!_announcement.Message.Context.IsEmpty)
             _store.World.Coverage.Count("snapshots: pulled from a peer that does not lead");
+        if (_announcement.SnapshotStoreId != 0)
+            _store.World.Coverage.Count("snapshots: pulled within the site");
         _peer.Post(new PeerMessage.SnapshotStaged(_announcement));
         Stop();
     }
 
     private void Ask()
     {
-        var (request, incarnation) = (_pull!.NextRequest(), _store.Incarnation);
-        _store.Cluster.Network.Send(_store, _pull.FromStoreId, to => to.OnChunkRequest(request, this, incarnation));
+        var incarnation = _store.Incarnation;
+        foreach (var request in _pull!.TakeRequests(window: _store.Cluster.Profile.HasSites ? 4 : 1))
+            _store.Cluster.Network.Send(_store, _pull.FromStoreId, to => to.OnChunkRequest(request, this, incarnation));
         Await();
     }
 

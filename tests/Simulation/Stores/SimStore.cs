@@ -561,9 +561,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     /// <param name="incarnation">The incarnation of the receiver's store.</param>
     public void OnChunkRequest(SnapshotChunkRequest request, SimReceiver receiver, int incarnation) => _source.Post(() =>
     {
-        if (!_isServing)
+        if (!_isServing || _offers.Serve(request, Now) is not { } response)
             return;
-        var response = _offers.Serve(request, Now);
         Cluster.Network.Send(this, receiver.Store.Id, to =>
         {
             if (to.Incarnation == incarnation)

@@ -25,7 +25,8 @@ internal sealed class StoreCluster
             ElectionTimeoutTicks = heartbeat * 2 + world.Random.Next(2, 5),
             ClockDriftBound = world.Pick([0.02, 0.1, 0.25]),
             MaxMessageBytes = world.Pick([1, 300, 1 << 20]),
-            MaxInflightMessages = world.Pick([1, 4, 256]),
+            // With one entry for each long round trip, a follower would never catch up with the entries that compact the log.
+            MaxInflightMessages = world.Pick([profile.HasSites ? 4 : 1, 4, 256]),
             MaxInflightBytes = world.Pick([400L, 1 << 20]),
             MaxCachedLogBytes = world.Pick([0L, 600, 1 << 20]),
             MaxPendingBytes = world.Pick([1000L, 1 << 20]),
@@ -78,6 +79,8 @@ internal sealed class StoreCluster
         for (var id = 1ul; id <= (ulong)stores; id++)
         {
             PeerConfigs[id] = template with { StoreId = id, ProposedWrites = new ProposedWrites(100) };
+            if (profile.HasSites)
+                PeerConfigs[id] = PeerConfigs[id].In(SimSites.TopologyOf(this, id, stores));
             Stores.Add(new SimStore(this, id));
         }
 

@@ -220,7 +220,10 @@ internal sealed class StoreNemesis
     private void Partition()
     {
         Count("partition");
-        _world.Partition([.. _cluster.Stores.Select(s => s.Id)], _cluster.Network.Cut);
+        if (_cluster.Profile.HasSites)
+            SimSites.CutOff(_cluster, _world.Pick(_cluster.Stores).Id);
+        else
+            _world.Partition([.. _cluster.Stores.Select(s => s.Id)], _cluster.Network.Cut);
         HealLater();
     }
 

@@ -66,7 +66,7 @@ internal sealed class StoreNetwork(StoreCluster cluster)
 
     private void Schedule(SimStore from, ulong to, Action<SimStore> deliver)
     {
-        var latency = Latency();
+        var latency = Latency() + SimSites.RoundTrip(cluster, from.Id, to) / 2;
         if (!IsReliable && _world.Chance(cluster.Profile.Straggle))
         {
             latency = _world.Between(TimeSpan.Zero, 2 * cluster.Timeout);

@@ -43,6 +43,9 @@ internal sealed record StoreProfile
     /// <summary>Whether the run has an <see cref="ImportRun"/>.</summary>
     public bool HasImports { get; init; }
 
+    /// <summary>Whether the stores are in <see cref="SimSites"/>, along which the network is partitioned.</summary>
+    public bool HasSites { get; init; }
+
     public static readonly IReadOnlyList<StoreProfile> All =
     [
         new() { Name = "stores" },
@@ -80,6 +83,7 @@ internal sealed record StoreProfile
         },
         new() { Name = "stores-points", PointWeight = 20, FaultInterval = 0.5, MembershipWeight = 6, SplitWeight = 3 },
         new() { Name = "stores-sizes", NeedsName = true, SplitBytes = 60, SplitWeight = 1, GetShare = 0.2 },
+        new() { Name = "stores-sites", NeedsName = true, HasSites = true, PartitionWeight = 4, MembershipWeight = 6, TransactionPairs = 1 },
     ];
 
     /// <summary>
@@ -114,6 +118,7 @@ internal sealed record StoreProfile
             ThinkTime = 0.2
         },
         new() { Name = "merges-imports", NeedsName = true, HasImports = true, MergeWeight = 8, FaultInterval = 0.6, ThinkTime = 4 },
+        new() { Name = "merges-sites", NeedsName = true, HasSites = true, MergeWeight = 6, SplitWeight = 5, PartitionWeight = 4 },
     ];
 
     /// <summary>

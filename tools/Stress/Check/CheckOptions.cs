@@ -1,3 +1,4 @@
+using TiKvActors.Host.Playground;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Stress.Check;
@@ -8,7 +9,7 @@ internal sealed record CheckOptions
     /// <summary>One more than a region has replicas, so that replicas can move.</summary>
     public const int Stores = 4;
 
-    /// <summary>The majority of a region's three replicas. If so many stores are away, some region may be without its majority.</summary>
+    /// <summary>The majority of three replicas or sites. If so many are away, some region may be without its majority.</summary>
     public const int Majority = 2;
 
     public required TimeSpan Duration { get; init; }
@@ -24,6 +25,9 @@ internal sealed record CheckOptions
     public required KeyKind Workload { get; init; }
 
     public required IReadOnlyList<FaultKind> Faults { get; init; }
+
+    /// <summary>If there are sites, a fault of a store affects its whole site, and the client processes are spread over them.</summary>
+    public SiteLayout? Sites { get; init; }
 
     public required int Seed { get; init; }
 

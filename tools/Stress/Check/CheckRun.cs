@@ -40,12 +40,15 @@ internal static class CheckRun
     {
         await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory, "stores.log")));
         using var clients = new ClientProcesses(options, directory, message);
+        var data = Path.Combine(directory, "data");
         await using var cluster = new RelayedCluster(
-            Path.Combine(directory, "data"), CheckOptions.Stores, () => clients.Parties, line => log.Write(line + "\n"));
+            options.Sites is { } sites ? ProcessCluster.OverSites(data, sites) : ProcessCluster.Options(data, CheckOptions.Stores),
+            () => clients.Parties, line => log.Write(line + "\n"));
         var processes = cluster.Processes;
         await processes.StartAsync(cancellation);
         message($"{processes.Nodes.Count} stores are ready, with PD at {processes.Endpoints}; seed {options.Seed}");
-        var plan = FaultSchedule.Plan(options.Faults, options.Duration, CheckOptions.Stores, options.Processes, options.Seed);
+        var plan = FaultSchedule.Plan(
+            options.Faults, options.Duration, options.Sites?.Names.Count ?? CheckOptions.Stores, options.Processes, options.Seed);
         foreach (var fault in plan)
             message(fault.ToString());
         var hasCuts = plan.Any(f => f.Kind is FaultKind.Partition or FaultKind.ClientPartition);

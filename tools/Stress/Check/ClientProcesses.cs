@@ -75,6 +75,7 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, Ac
         [
             "check-client", "--endpoint", _endpoints, "--routes", _routes, "--name", name, "--clients", Text(clients),
             "--keys", Text(options.Keys), "--seed", Text(seed), "--history", history, "--workload", CheckOptions.NameOf(options.Workload),
+            .. options.Sites is { } sites ? [$"--site={sites.SiteOf(Party.Client(number))}"] : Array.Empty<string>(),
         ]);
         process.ErrorDataReceived += (_, line) =>
         {

@@ -7,13 +7,14 @@ namespace TiKvActors.Stress.Check;
 /// <param name="Process">The name of the client process.</param>
 /// <param name="Routes">The addresses to connect to, by the addresses that the cluster gives.</param>
 internal sealed record LoadOptions(
-    string Endpoints, IReadOnlyDictionary<string, string> Routes, string Process, int Clients, int Keys, int Seed)
+    string Endpoints, IReadOnlyDictionary<string, string> Routes, string Process, int Clients, int Keys, int Seed, string? Site)
 {
     /// <summary>The options of each client in the process.</summary>
     public TikvClientOptions Client => new()
     {
         CallTimeout = TimeSpan.FromSeconds(10),
         ConnectTimeout = TimeSpan.FromSeconds(60),
+        Site = Site,
         TranslateAddress = address => Routes.GetValueOrDefault(address, address),
     };
 

@@ -106,6 +106,7 @@ internal sealed class Nemesis(
         FaultKind.Partition => PartitionAsync(fault, cancellation),
         FaultKind.ClientPartition => ClientPartitionAsync(fault, cancellation),
         FaultKind.ClientKill => ClientKillAsync(fault, cancellation),
+        FaultKind.Transfer when options.Sites is { Plan: { } sitePlan } => MovePrimaryAsync(sitePlan, fault, cancellation),
         FaultKind.Transfer => TransferAsync(fault, cancellation),
         FaultKind.Split => SplitAsync(fault, cancellation),
         FaultKind.Merge => MergeAsync(fault, cancellation),
@@ -155,13 +156,14 @@ internal sealed class Nemesis(
         }
     }
 
-    /// <summary>Returns stores that no other fault has stopped; the given one comes first if it is free.</summary>
+    /// <summary>Returns stores, or whole sites, that no other fault has stopped; the given one comes first if it is free.</summary>
     private List<NodeProcess> Take(int count, NodeProcess first)
     {
         lock (_gate)
         {
             var inOrder = _nodes.Skip(first.Number - 1).Concat(_nodes.Take(first.Number - 1));
-            var free = inOrder.Where(n => !_taken.Contains(Party.Store(n.Number))).Take(count).ToList();
+            var free = inOrder.Where(n => !_taken.Contains(Party.Store(n.Number)))
+                .GroupBy(n => UnitOf(n.Number)).Take(count).SelectMany(unit => unit).ToList();
             if (free.Count == 0)
                 throw new ImpossibleException("other faults affect all stores");
             foreach (var node in free)
@@ -169,6 +171,9 @@ internal sealed class Nemesis(
             return free;
         }
     }
+
+    /// <summary>Returns the name of what fails together with a store.</summary>
+    private string UnitOf(int store) => options.Sites is { } sites ? $"site {sites.SiteOf(store)}" : $"store {store}";
 
     private void Release(Party party)
     {
@@ -181,14 +186,14 @@ internal sealed class Nemesis(
     private async Task<string> PartitionAsync(PlannedFault fault, CancellationToken cancellation)
     {
         var store = (await FirstAsync(fault, cancellation)).Number;
-        var other = fault.Other == store ? fault.Store : fault.Other;
-        bool IsEnd(Party party) => fault.MeansAll || party.Number == store;
-        bool IsOtherEnd(Party party) => fault.MeansAll || (party.Number != store && (other == 0 || party.Number == other));
+        var other = fault.Other != 0 && UnitOf(fault.Other) == UnitOf(store) ? fault.Store : fault.Other;
+        bool IsEnd(Party party) => fault.MeansAll || UnitOf(party.Number) == UnitOf(store);
+        bool IsOtherEnd(Party party) => fault.MeansAll || (!IsEnd(party) && (other == 0 || UnitOf(party.Number) == UnitOf(other)));
         bool IsCut(Party from, Party to) =>
             from.IsStore && to.IsStore && Holds(fault.Direction, IsEnd(to) && IsOtherEnd(from), IsEnd(from) && IsOtherEnd(to));
         await CutAsync(fault, IsCut, cancellation);
-        var between = fault.MeansAll ? "all stores" : other == 0 ? $"store {store} and all other stores" : $"stores {store} and {other}";
-        return $"connections between {between} cut{How(fault, store)} for {Text(fault.Length)}";
+        var between = fault.MeansAll ? "all stores" : $"{UnitOf(store)} and {(other == 0 ? "all other stores" : UnitOf(other))}";
+        return $"connections between {between} cut{How(fault, UnitOf(store))} for {Text(fault.Length)}";
     }
 
     private async Task<string> ClientPartitionAsync(PlannedFault fault, CancellationToken cancellation)
@@ -198,7 +203,7 @@ internal sealed class Nemesis(
         bool IsCut(Party from, Party to) => Holds(fault.Direction, to == store && IsClient(from), from == store && IsClient(to));
         await CutAsync(fault, IsCut, cancellation);
         var whom = fault.Other == 0 ? "all clients" : $"client process {fault.Other}";
-        return $"connections between store {store.Number} and {whom} cut{How(fault, store.Number)} for {Text(fault.Length)}";
+        return $"connections between store {store.Number} and {whom} cut{How(fault, "the store")} for {Text(fault.Length)}";
     }
 
     private static bool Holds(CutDirection direction, bool isInward, bool isOutward) =>
@@ -220,10 +225,10 @@ internal sealed class Nemesis(
         }
     }
 
-    private static string How(PlannedFault fault, int store) => fault.Direction switch
+    private static string How(PlannedFault fault, string end) => fault.Direction switch
     {
-        CutDirection.In => $" (only data to store {store})",
-        CutDirection.Out => $" (only data from store {store})",
+        CutDirection.In => $" (only data to {end})",
+        CutDirection.Out => $" (only data from {end})",
         _ => fault.Resets ? " (with resets)" : "",
     };
 
@@ -242,6 +247,14 @@ internal sealed class Nemesis(
         var leader = await NodeOfAsync(admin, region.Leader!.StoreId, cancellation);
         await leader.AskAsync(string.Create(CultureInfo.InvariantCulture, $"transfer {region.Region.Id} {target.StoreId}"));
         return $"leader of region {region.Region.Id} transferred from the store with id {region.Leader.StoreId} to {target.StoreId}";
+    }
+
+    private async Task<string> MovePrimaryAsync(SitePlan sitePlan, PlannedFault fault, CancellationToken cancellation)
+    {
+        await using var tikv = await ConnectAsync(cancellation);
+        var primary = options.Sites!.SiteOf(fault.Store);
+        await tikv.Admin.Sites.SetAsync(sitePlan with { Primary = primary }, cancellation);
+        return $"site {primary} made the primary one";
     }
 
     private async Task<string> SplitAsync(PlannedFault fault, CancellationToken cancellation)

@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Net.Sockets;
+using TiKvActors.Client;
 using TiKvActors.Host.Playground;
 
 namespace TiKvActors.Stress.Check;
@@ -6,21 +8,21 @@ namespace TiKvActors.Stress.Check;
 /// <summary>A cluster of processes whose connections, among each other and with clients, go through relays in this process.</summary>
 internal sealed class RelayedCluster : IAsyncDisposable
 {
-    private readonly IReadOnlyList<StoreRelay> _relays;
+    private readonly List<StoreRelay> _relays;
+    private readonly SiteLayout? _sites;
     private readonly Func<IReadOnlyDictionary<int, Party>> _clients;
 
     /// <param name="clients">Returns the client processes by process id. Called on any thread.</param>
-    public RelayedCluster(string root, int stores, Func<IReadOnlyDictionary<int, Party>> clients, Action<string> messages)
+    public RelayedCluster(PlaygroundOptions options, Func<IReadOnlyDictionary<int, Party>> clients, Action<string> messages)
     {
-        var options = ProcessCluster.Options(root, stores);
-        _clients = clients;
-        var toNodes = Enumerable.Range(1, stores)
-            .Select(store => new StoreRelay(Network, store, PlaygroundAddress.PortOf(store, options.PortOffset), OwnerOf)).ToList();
-        Processes = new ProcessCluster(options with { PublicPorts = [.. toNodes.Select(r => r.Port)] }, messages);
-        var toClients = Processes.Nodes.SelectMany(node => new[] { node.PdAddress, node.StoreAddress }.Select(address =>
-            (Address: address, Relay: new StoreRelay(Network, node.Number, new Uri($"http://{address}").Port, OwnerOf)))).ToList();
-        Routes = toClients.ToDictionary(r => r.Address, r => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{r.Relay.Port}"));
-        _relays = [.. toNodes, .. toClients.Select(r => r.Relay)];
+        (_clients, _sites, Network) = (clients, options.Sites, new Network(options.Sites));
+        _relays =
+        [
+            .. Enumerable.Range(1, options.Stores)
+                .Select(store => new StoreRelay(Network, store, PlaygroundAddress.PortOf(store, options.PortOffset), FindOwnerAsync)),
+        ];
+        Processes = new ProcessCluster(options with { PublicPorts = [.. _relays.Select(r => r.Port)] }, messages);
+        Routes = AddRoutes(Processes.Nodes, FindOwnerAsync);
     }
 
     /// <summary>The relays to which clients connect, by the address of the gRPC port behind each.</summary>
@@ -28,7 +30,17 @@ internal sealed class RelayedCluster : IAsyncDisposable
 
     public ProcessCluster Processes { get; }
 
-    public Network Network { get; } = new();
+    public Network Network { get; }
+
+    /// <summary>Returns a client in this process that is in one of the sites, counted from 1.</summary>
+    public Task<TikvClient> ConnectAsync(int site, CancellationToken cancellation)
+    {
+        var name = _sites!.Names[site - 1];
+        var routes = AddRoutes(
+            Processes.Nodes.Where(n => _sites.SiteOf(n.Number) != name), _ => Task.FromResult<Party?>(Party.Client(site)));
+        return Processes.ConnectAsync(
+            new TikvClientOptions { Site = name, TranslateAddress = address => routes.GetValueOrDefault(address, address) }, cancellation);
+    }
 
     public async ValueTask DisposeAsync()
     {
@@ -37,7 +49,17 @@ internal sealed class RelayedCluster : IAsyncDisposable
             await relay.DisposeAsync();
     }
 
-    private Party? OwnerOf(int from, int to)
+    private Dictionary<string, string> AddRoutes(IEnumerable<NodeProcess> nodes, Func<Socket, Task<Party?>> ownerOf)
+    {
+        var added = nodes.SelectMany(node => new[] { node.PdAddress, node.StoreAddress }.Select(address =>
+            (Address: address, Relay: new StoreRelay(Network, node.Number, new Uri($"http://{address}").Port, ownerOf)))).ToList();
+        _relays.AddRange(added.Select(r => r.Relay));
+        return added.ToDictionary(r => r.Address, r => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{r.Relay.Port}"));
+    }
+
+    private Task<Party?> FindOwnerAsync(Socket accepted) => Task.FromResult(OwnerOf(accepted));
+
+    private Party? OwnerOf(Socket accepted)
     {
         if (SocketOwners.Problem is not null)
             return null;
@@ -45,6 +67,6 @@ internal sealed class RelayedCluster : IAsyncDisposable
         foreach (var node in Processes.Nodes)
             if (node is { IsRunning: true, ProcessId: { } process })
                 parties[process] = Party.Store(node.Number);
-        return SocketOwners.Find(from, to, parties.Keys) is { } owner ? parties[owner] : null;
+        return SocketOwners.Find(accepted, parties.Keys) is { } owner ? parties[owner] : null;
     }
 }

@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
 
 namespace TiKvActors.Stress.Check;
 
@@ -12,12 +14,11 @@ internal static class SocketOwners
     public static string? Problem =>
         File.Exists(Table) ? null : $"partitions are skipped: they need {Table} (Linux) to find the process that opened a connection";
 
-    /// <param name="port">The port of the process that opened the connection.</param>
-    /// <param name="to">The port to which it connected.</param>
     /// <returns>Null if it was none of the processes, or if the connection is already closed.</returns>
-    public static int? Find(int port, int to, IEnumerable<int> processes)
+    public static int? Find(Socket accepted, IEnumerable<int> processes)
     {
-        if (InodeOf(port, to) is not { } inode)
+        if (accepted is not { RemoteEndPoint: IPEndPoint from, LocalEndPoint: IPEndPoint to }
+            || InodeOf(from.Port, to.Port) is not { } inode)
             return null;
         var socket = $"socket:[{inode}]";
         foreach (var process in processes)
@@ -29,7 +30,8 @@ internal static class SocketOwners
     private static string? InodeOf(int port, int dialled)
     {
         var (local, remote) = (Suffix(port), Suffix(dialled));
-        foreach (var line in File.ReadLines(Table))
+        // .NET prefers sockets of IPv6, even for addresses of IPv4.
+        foreach (var line in new[] { Table, $"{Table}6" }.Where(File.Exists).SelectMany(File.ReadLines))
         {
             var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
             if (words.Length <= Inode)

@@ -51,7 +51,8 @@ internal static class CheckCommand
             Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops
             stores, cuts connections between stores and between clients and stores, kills client processes, moves leaders and replicas,
             and splits and merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and random-merge for a
-            few seconds. Several faults can overlap.
+            few seconds. Several faults can overlap. With --sites, a fault of a store affects its whole site, and a transfer
+            chooses another primary site.
 
             Then it checks that the clients' history is linearizable (with --workload txn: that the transactions had snapshot isolation,
             and that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and
@@ -63,6 +64,8 @@ internal static class CheckCommand
             Example: ./tkv bench check --workload txn --keys 20
             Example: ./tkv bench check --check-only history.jsonl
             """) { seconds, workload, clients, processes, keys, faults, seed, history, checkOnly, json };
+        var sites = new SiteFlags();
+        sites.AddTo(command);
         command.SetAction(async (parsed, cancellation) =>
         {
             var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, parsed.GetValue(json));
@@ -76,6 +79,7 @@ internal static class CheckCommand
                 Keys = parsed.GetValue(keys),
                 Workload = KindOf(parsed.GetValue(workload)),
                 Faults = Parse(parsed.GetValue(faults))!,
+                Sites = sites.Read(parsed),
                 Seed = parsed.GetValue(seed) ?? Random.Shared.Next(),
                 HistoryFile = parsed.GetValue(history)?.FullName,
             };
@@ -92,6 +96,7 @@ internal static class CheckCommand
         var endpoint = new Option<string>("--endpoint") { Required = true };
         var routes = new Option<string>("--routes") { DefaultValueFactory = _ => "" };
         var name = new Option<string>("--name") { Required = true };
+        var site = new Option<string?>("--site");
         var clients = new Option<int>("--clients") { Required = true };
         var keys = new Option<int>("--keys") { Required = true };
         var seed = new Option<int>("--seed") { Required = true };
@@ -99,7 +104,8 @@ internal static class CheckCommand
         var workload = Workload();
         var command = new Command(
             "check-client",
-            "Run a client process of 'tkv bench check' (internal)") { endpoint, routes, name, clients, keys, seed, history, workload };
+            "Run a client process of 'tkv bench check' (internal)") { endpoint, routes, name, site, clients, keys, seed, history,
+            workload };
         command.Hidden = true;
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -108,7 +114,7 @@ internal static class CheckCommand
                 .ToDictionary(r => r[0], r => r[1]);
             var load = new LoadOptions(
                 parsed.GetRequiredValue(endpoint), ways, parsed.GetRequiredValue(name), parsed.GetRequiredValue(clients),
-                parsed.GetRequiredValue(keys), parsed.GetRequiredValue(seed));
+                parsed.GetRequiredValue(keys), parsed.GetRequiredValue(seed), parsed.GetValue(site));
             Func<Action, CancellationToken, Task> run = KindOf(parsed.GetValue(workload)) == KeyKind.Transactional
                 ? new TransactionLoad(load, writer).RunAsync : new CheckLoad(load, writer).RunAsync;
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);

@@ -14,6 +14,7 @@ internal static class StressCommands
             CheckCommand.Create(),
             StopsCommand.Create(),
             ManyRegionsCommand.Create(),
+            SitesCommand.Create(),
             EtcdCommand.Create(),
         },
         CheckCommand.CreateClient(),

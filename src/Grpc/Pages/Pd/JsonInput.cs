@@ -83,6 +83,15 @@ internal sealed class JsonInput
     /// <summary>Returns an optional string; empty if it is missing.</summary>
     public string Text() => Kind == JsonValueKind.String || IsMissing ? _text : throw Invalid($"{Name} must be a string");
 
+    /// <summary>Returns an optional whole number; 0 if it is missing.</summary>
+    public int Integer() => IsMissing ? 0
+        : Kind == JsonValueKind.Number && _value.TryGetInt32(out var number) ? number : throw Invalid($"{Name} must be a whole number");
+
+    /// <summary>Returns an optional switch; false if it is missing.</summary>
+    public bool Flag() => IsMissing || Kind is JsonValueKind.True or JsonValueKind.False
+        ? Kind == JsonValueKind.True
+        : throw Invalid($"{Name} must be true or false");
+
     /// <summary>Returns a required whole number.</summary>
     public ulong Number() => Kind == JsonValueKind.Number && _value.TryGetUInt64(out var number)
         ? number

@@ -38,7 +38,6 @@ internal static class RegionPages
         pages.Get("v1/regions/store/{id}", OnStoreAsync);
         pages.Get("v1/regions/sibling/{id}", SiblingsAsync);
         pages.Get("v1/regions/range-holes", HolesAsync);
-        pages.Get("v1/regions/replicated", ReplicatedAsync);
         pages.Get("v1/stats/region", StatisticsAsync);
         pages.Get("v1/regions/check/{name}", async page => _checks.TryGetValue(page.Route("name"), out var problem)
             ? Describe(await ScanAsync(page, new ListRegionsRequest { Problem = problem }))
@@ -74,14 +73,6 @@ internal static class RegionPages
         return !end.IsEmpty && KeyRanges.Compare(start, end) > 0
             ? throw Invalid("end_key must not come before key")
             : Describe(await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end }, Limit(page)));
-    }
-
-    /// <summary>Says whether all regions of a range have their replicas.</summary>
-    private static async Task<object?> ReplicatedAsync(PageRequest page)
-    {
-        var (start, end) = (PageKeys.FromHex(page.Query("startKey") ?? ""), PageKeys.FromHex(page.Query("endKey") ?? ""));
-        var request = new ListRegionsRequest { StartKey = start, EndKey = end, Problem = RegionProblem.MissingPeer };
-        return await ScanAsync(page, request, limit: 1) is [] ? "REPLICATED" : "INPROGRESS";
     }
 
     /// <summary>Adds up the regions of a range. TiDB estimates the size of a table by this.</summary>

@@ -3,13 +3,13 @@ using static TiKvActors.Grpc.Pages.Pd.PageErrors;
 namespace TiKvActors.Grpc.Pages.Pd;
 
 /// <summary>
-/// The pages of TiDB's placement policies, table attributes and TiFlash replicas. The cluster has none of these. TiDB lists and removes
+/// The pages of TiDB's table attributes and TiFlash replicas. The cluster has neither. TiDB lists and removes
 /// them whenever it drops a table, and that succeeds. Adding one fails with status 400, because TiDB would take 404 for a success.
 /// </summary>
 internal static class TidbRulePages
 {
     /// <summary>The group of the rules for TiFlash's replicas.</summary>
-    public const string TiFlashGroup = "tiflash";
+    private const string TiFlashGroup = "tiflash";
 
     /// <summary>The rank that TiDB wants this group to have.</summary>
     private const int TiFlashIndex = 120;
@@ -21,8 +21,6 @@ internal static class TidbRulePages
     public static void Map(PdPages pages)
     {
         pages.Get($"v1/config/rule_group/{TiFlashGroup}", _ => Answer(new { Id = TiFlashGroup, Index = TiFlashIndex }));
-        pages.Get("v1/config/placement-rule/TiDB_{name}", page => Answer(new { GroupId = $"TiDB_{page.Route("name")}", Rules = _none }));
-        pages.Post("v1/config/placement-rule", SetBundles);
         pages.Get("v1/config/region-label/rules", _ => Answer(_none));
         pages.Get("v1/config/region-label/rules/ids", FindLabelRules);
         pages.Patch("v1/config/region-label/rules", ChangeLabelRules);
@@ -30,21 +28,6 @@ internal static class TidbRulePages
     }
 
     private static Task<object?> Answer(object value) => Task.FromResult<object?>(value);
-
-    /// <summary>Accepts bundles without rules, by which TiDB removes the policies of tables.</summary>
-    private static Task<object?> SetBundles(PageRequest page)
-    {
-        if (!page.QueryFlag("partial"))
-            throw Invalid("replacing all placement rules by bundles is not supported");
-        foreach (var bundle in page.Body.Items())
-        {
-            if (!bundle["group_id"].Text().StartsWith("TiDB_", StringComparison.Ordinal) || bundle["rules"].Items().Count > 0)
-                throw Invalid("bundles of placement rules are not supported, so TiDB cannot use placement policies");
-            bundle.Skip("group_index", "group_override");
-        }
-
-        return Answer(PdPages.Done);
-    }
 
     private static Task<object?> FindLabelRules(PageRequest page)
     {

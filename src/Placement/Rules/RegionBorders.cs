@@ -1,10 +1,11 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 
-namespace TiKvActors.Placement.Tables;
+namespace TiKvActors.Placement.Rules;
 
 /// <summary>
 /// The keys that no region may span: those at which a keyspace, or the range of a placement rule, begins or ends. Clients scan a keyspace
@@ -27,7 +28,7 @@ internal sealed class RegionBorders(ClusterInfo cluster, KeyspaceTable keyspaces
     public List<ByteString> In(Region region)
     {
         var bounds = SplitsKeyspaces ? keyspaces.BoundsIn(region, MaxSplitKeys) : [];
-        if (placement.All.Count == 0)
+        if (!placement.HasRanges)
             return [.. bounds];
         return [.. bounds.Union(placement.BoundsIn(region)).Order(Comparer<ByteString>.Create(KeyRanges.Compare)).Take(MaxSplitKeys)];
     }

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace TiKvActors.Stress.Check;
+namespace TiKvActors.Host.Playground;
 
 /// <summary>
 /// Relays all connections to one port of a store. While the network between the two ends is cut, it holds the data back by not reading it.
@@ -14,7 +14,7 @@ internal sealed class StoreRelay : IAsyncDisposable
     private readonly Network _network;
     private readonly Party _store;
     private readonly IPEndPoint _target;
-    private readonly Func<int, int, Party?> _ownerOf;
+    private readonly Func<Socket, Task<Party?>> _ownerOf;
     private readonly TcpListener _listener;
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationToken _stopped;
@@ -22,15 +22,16 @@ internal sealed class StoreRelay : IAsyncDisposable
     private readonly HashSet<Connection> _connections = [];
     private readonly Task _accepting;
 
-    /// <param name="ownerOf">Returns the party that opened the connection from the first port to the second.</param>
-    public StoreRelay(Network network, int store, int targetPort, Func<int, int, Party?> ownerOf)
+    /// <param name="ownerOf">Returns the party that opened a connection.</param>
+    /// <param name="port">0: any free one.</param>
+    public StoreRelay(Network network, int store, int targetPort, Func<Socket, Task<Party?>> ownerOf, int port = 0)
     {
         _network = network;
         _stopped = _stop.Token;
         _store = Party.Store(store);
         _target = new IPEndPoint(IPAddress.Loopback, targetPort);
         _ownerOf = ownerOf;
-        _listener = new TcpListener(IPAddress.Loopback, 0);
+        _listener = new TcpListener(IPAddress.Loopback, port);
         _listener.Start();
         Port = ((IPEndPoint)_listener.LocalEndpoint).Port;
         network.CutBegun += OnCut;
@@ -81,19 +82,19 @@ internal sealed class StoreRelay : IAsyncDisposable
 
     private async Task ServeAsync(Socket accepted)
     {
-        using var connection = new Connection(accepted, Owner(accepted));
+        using var connection = new Connection(accepted);
         lock (_gate)
             _connections.Add(connection);
         try
         {
-            var client = connection.Client;
+            var client = connection.Client = await _ownerOf(accepted);
             if (client is { } known && _network.Refuses(known, _store))
                 return;
             await _network.ReachesAsync(client, _store, _stopped);
             await connection.Upstream.ConnectAsync(_target, _stopped);
             await Task.WhenAll(
-                PumpAsync(connection.Downstream, connection.Upstream, () => _network.ReachesAsync(client, _store, _stopped)),
-                PumpAsync(connection.Upstream, connection.Downstream, () => _network.ReachesAsync(_store, client, _stopped)));
+                PumpAsync(connection.Downstream, connection.Upstream, client, _store),
+                PumpAsync(connection.Upstream, connection.Downstream, _store, client));
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException or OperationCanceledException)
         {
@@ -107,23 +108,35 @@ internal sealed class StoreRelay : IAsyncDisposable
         }
     }
 
-    private Party? Owner(Socket accepted) => accepted.RemoteEndPoint is IPEndPoint from ? _ownerOf(from.Port, Port) : null;
-
     /// <summary>
     /// Copies data until the sender closes its side, and passes that on too. During a cut, the close is held back like the data.
     /// </summary>
-    private static async Task PumpAsync(Socket from, Socket to, Func<Task> reaches)
+    private async Task PumpAsync(Socket from, Socket to, Party? sender, Party? receiver)
     {
         var buffer = new byte[BufferBytes];
-        while (true)
+        DelayLine? line = null;
+        try
         {
-            await reaches();
-            var count = await ReceiveAsync(from, buffer);
-            await reaches();
-            if (count == 0)
-                break;
-            for (var sent = 0; sent < count;)
-                sent += await to.SendAsync(buffer.AsMemory(sent, count - sent));
+            while (true)
+            {
+                await _network.ReachesAsync(sender, receiver, _stopped);
+                var count = await ReceiveAsync(from, buffer);
+                await _network.ReachesAsync(sender, receiver, _stopped);
+                if (count == 0)
+                    break;
+                if (_network.NextDelay(sender, receiver) is { } delay)
+                {
+                    await (line ??= new DelayLine(to)).AddAsync(buffer[..count], delay);
+                    continue;
+                }
+
+                for (var sent = 0; sent < count;)
+                    sent += await to.SendAsync(buffer.AsMemory(sent, count - sent));
+            }
+        }
+        finally
+        {
+            await (line?.CloseAsync() ?? Task.CompletedTask);
         }
 
         to.Shutdown(SocketShutdown.Send);
@@ -142,13 +155,13 @@ internal sealed class StoreRelay : IAsyncDisposable
         }
     }
 
-    private sealed class Connection(Socket downstream, Party? client) : IDisposable
+    private sealed class Connection(Socket downstream) : IDisposable
     {
         public Socket Downstream { get; } = Prepare(downstream);
 
         public Socket Upstream { get; } = Prepare(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
 
-        public Party? Client => client;
+        public Party? Client { get; set; }
 
         public void Reset()
         {

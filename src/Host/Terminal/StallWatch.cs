@@ -1,4 +1,4 @@
-namespace TiKvActors.Host.Commands;
+namespace TiKvActors.Host.Terminal;
 
 /// <summary>
 /// Tells whether a command that waits for the cluster is getting anywhere. Numbers that only go up and down, as they do while regions

@@ -1,6 +1,6 @@
-namespace TiKvActors.Stress.Check;
+namespace TiKvActors.Host.Playground;
 
-/// <summary>A process of a check. Processes that are not a party, such as the tool itself, are never cut off.</summary>
+/// <summary>A node or a client process. Connections of anything else are never delayed or cut.</summary>
 internal readonly record struct Party(bool IsStore, int Number)
 {
     public static Party Store(int number) => new(true, number);
@@ -9,7 +9,8 @@ internal readonly record struct Party(bool IsStore, int Number)
 }
 
 /// <summary>Decides what doesn't get through from one party to another. Cuts may overlap. Thread-safe.</summary>
-internal sealed class Network
+/// <param name="sites">Null: nothing is delayed.</param>
+internal sealed class Network(SiteLayout? sites = null)
 {
     private readonly Lock _gate = new();
     private readonly List<NetworkCut> _cuts = [];
@@ -28,6 +29,10 @@ internal sealed class Network
         while (ChangeIfCut(sender, receiver) is { } change)
             await change.WaitAsync(cancellation);
     }
+
+    /// <inheritdoc cref="SiteLayout.NextDelay"/>
+    public TimeSpan? NextDelay(Party? from, Party? to) =>
+        from is { } sender && to is { } receiver ? sites?.NextDelay(sender, receiver) : null;
 
     /// <summary>Whether new connections between the two parties are refused.</summary>
     public bool Refuses(Party from, Party to)

@@ -1,0 +1,52 @@
+using Akka.Actor;
+using Akka.Cluster;
+using TiKvActors.Meta;
+using TiKvActors.Protocol;
+using TiKvActors.Regions.Peers;
+
+namespace TiKvActors.Actors.Meta;
+
+/// <summary>
+/// Carries out the choices of a <see cref="PdSiteChooser"/> in one term of the meta group's leader: tells all nodes the site in which PD
+/// serves, and passes the leadership to that site (docs/internals/adr/0013-sites.md).
+/// </summary>
+internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
+{
+    /// <summary>A follower that has not answered a new leader within this time counts as failed.</summary>
+    private static readonly TimeSpan _firstAnswers = TimeSpan.FromMilliseconds(900);
+
+    private readonly PdSiteChooser _chooser = new();
+    private TimeSpan? _leadsSince;
+
+    /// <summary>Returns the site of each member of the meta group, by the roles of its node; empty if it is not known.</summary>
+    public Dictionary<ulong, string> SitesOfMembers() => group.Members.ToDictionary(
+        member => member.Id,
+        member => Sites.OfRoles(Cluster.Get(system).State.Members.FirstOrDefault(m => AddressOf(m) == member.Address)?.Roles ?? []));
+
+    /// <summary>Called at each check of the members.</summary>
+    /// <returns>The transfer of the leadership to PD's site; null if the leader stays.</returns>
+    public MemberStep? Announce(IReadOnlyList<string> preferred, PeerStatus status, MemberView view, TimeSpan now)
+    {
+        var cluster = Cluster.Get(system);
+        if (now - (_leadsSince ??= now) < _firstAnswers || cluster.SelfMember.Status != MemberStatus.Up)
+            return null;
+
+        var state = cluster.State;
+        var answering = status.Followers.Where(f => f is { SilentChecks: < 3, MatchIndex: > 0 }).Select(f => f.Id).Append(view.Self);
+        // Raft notices a failure sooner than Akka, and only the view of the majority counts in it.
+        var usable = state.Members.Select(m => Sites.OfRoles(m.Roles)).Distinct().Where(site => site.Length > 0
+            && PdSingleton.NodeOf(site, state) is { } node
+            && (group.MemberAt(AddressOf(node)) is { } id ? answering.Contains(id) : !state.Unreachable.Contains(node)));
+        var chosen = _chooser.Choose(preferred, [.. usable], PdSite.Get(system).Current, now);
+        var news = new PdSiteChosen { Site = chosen, Term = status.Term };
+        foreach (var member in state.Members)
+            system.ActorSelection(NodePaths.Pd(system, AddressOf(member))).Tell(news);
+
+        var sites = SitesOfMembers();
+        return sites.GetValueOrDefault(view.Self) == chosen || !_chooser.IsSettled(chosen, now)
+            ? null
+            : MemberPlan.TransferTo(view.Voters.Where(id => sites.GetValueOrDefault(id) == chosen), view);
+    }
+
+    private static string AddressOf(Member member) => $"{member.Address.Host}:{member.Address.Port}";
+}

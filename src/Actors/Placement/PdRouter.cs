@@ -1,0 +1,43 @@
+using System.Diagnostics;
+using Akka.Actor;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Actors.Placement;
+
+/// <summary>The actor <c>/user/tikv/pd</c> in a cluster. Forwards requests to the singleton of the site in which PD serves.</summary>
+internal sealed class PdRouter : UntypedActor
+{
+    /// <summary>After this time without news a lower term counts, too: PD may have been reset, with a new meta group.</summary>
+    private static readonly TimeSpan _termLifetime = TimeSpan.FromSeconds(5);
+
+    private readonly PdSite _site = PdSite.Get(Context.System);
+    private IActorRef _proxy;
+    private ulong _term;
+    private long _heardAt;
+
+    public PdRouter() => _proxy = StartProxy();
+
+    public static Props Props() => Akka.Actor.Props.Create(() => new PdRouter());
+
+    protected override void OnReceive(object message)
+    {
+        if (message is not PdSiteChosen chosen)
+            _proxy.Forward(message);
+        else if (chosen.Term >= _term || Stopwatch.GetElapsedTime(_heardAt) > _termLifetime)
+            Follow(chosen);
+    }
+
+    private void Follow(PdSiteChosen chosen)
+    {
+        (_term, _heardAt) = (chosen.Term, Stopwatch.GetTimestamp());
+        if (chosen.Site == _site.Current)
+            return;
+        _site.Current = chosen.Site;
+        LiveLog.Of(Context).PdSiteChosen(chosen.Site);
+        Context.System.EventStream.Publish(chosen);
+        Context.Stop(_proxy);
+        _proxy = StartProxy();
+    }
+
+    private IActorRef StartProxy() => Context.ActorOf(PdSingleton.Proxy(Context.System, _site.Current));
+}

@@ -1,0 +1,170 @@
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Placement.Rules;
+
+/// <summary>
+/// Finds out which stores can have the replicas that some rules want. A store may suit several rules, but serves only one, so this is a
+/// bipartite matching. Stores that fit together can always be completed to a largest such set. So callers choose them one by one, the best
+/// first, and never have to take one back.
+/// </summary>
+internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, SchedulingConfig config)
+{
+    /// <summary>The number of replicas that the rules want together. 0 for voters: a region keeps those that it has.</summary>
+    public int Wanted
+    {
+        get
+        {
+            var sum = 0L;
+            foreach (var rule in rules)
+                sum += CountOf(rule);
+            return (int)Math.Min(sum, int.MaxValue);
+        }
+    }
+
+    /// <summary>The labels by which the replicas should be far apart, the largest unit first.</summary>
+    public IReadOnlyList<string> Locations => LocationsOf(Array.Find(rules, r => r.LocationLabels.Count > 0));
+
+    /// <summary>A text such as "placement rules a, b".</summary>
+    public string Names => $"placement rule{(rules.Length == 1 ? "" : "s")} {string.Join(", ", rules.Select(r => r.Name))}";
+
+    public bool HasConstraints => Array.Exists(rules, r => r.Constraints.Count > 0);
+
+    /// <summary>The label in which the replicas of a rule must differ; empty if no rule has one.</summary>
+    public string IsolationLevel => rules.Select(IsolationOf).FirstOrDefault(level => level.Length > 0, "");
+
+    /// <summary>The end of a sentence about a store for which the rules have room, but that they don't take.</summary>
+    public string IsolationConflict =>
+        $"is in the {IsolationLevel} of another replica, and isolation-level allows only one in each {IsolationLevel}";
+
+    /// <summary>Returns the constraints as a text that follows "stores with"; empty if there are none.</summary>
+    public static string Describe(PlacementRule rule) => string.Join(" and ", rule.Constraints.Select(c => c.Operator switch
+    {
+        LabelOperator.In => $"{c.Key}={string.Join('|', c.Values)}",
+        LabelOperator.NotIn => $"{c.Key} other than {string.Join('|', c.Values)}",
+        LabelOperator.Exists => $"a label {c.Key}",
+        _ => $"no label {c.Key}",
+    }));
+
+    /// <summary>
+    /// Returns the stores whose replicas may stay; earlier ones are preferred. Replicas that are not isolated stay until there is a better
+    /// store. A single rule keeps any number of them.
+    /// </summary>
+    public List<ulong> Keep(IEnumerable<ulong> storeIds) => Match(storeIds, isolates: false);
+
+    /// <summary>Returns how many of the stores can have a replica together, if each rule's replicas are isolated.</summary>
+    public int CountIsolated(IEnumerable<ulong> storeIds) => Match(storeIds, isolates: true).Count;
+
+    /// <summary>Returns whether the rules' labels and counts allow a replica on the store, in addition to the others.</summary>
+    public bool HasRoom(ulong storeId, IEnumerable<ulong> others) =>
+        rules is [var only] ? stores.Satisfies(storeId, only) : Keep(others.Append(storeId)).Contains(storeId);
+
+    /// <summary>Like <see cref="HasRoom"/>, but the new replica must be isolated, too.</summary>
+    public bool Takes(ulong storeId, IEnumerable<ulong> others) => HasRoom(storeId, others)
+        && ((rules is [var only] && IsolationOf(only).Length == 0) || Match(others.Append(storeId), isolates: true).Contains(storeId));
+
+    /// <summary>Returns why <see cref="HasRoom"/> is false; empty if it is true.</summary>
+    public string WhyNoRoom(ulong storeId, IEnumerable<ulong> others) =>
+        HasRoom(storeId, others) ? ""
+        : rules is [var only] ? $"{Names} allows only stores with {Describe(only)}"
+        : $"{Names} want no {(HasRoom(storeId, []) ? "further " : "")}replica on such a store";
+
+    /// <summary>
+    /// Returns how far a store is from others, by the location labels. A difference in a larger unit counts for more than any number of
+    /// differences in smaller ones.
+    /// </summary>
+    public double Distance(ulong storeId, IEnumerable<ulong> others)
+    {
+        var (labels, sum) = (Locations, 0.0);
+        foreach (var other in labels.Count == 0 ? [] : others)
+        {
+            if (CommonUnits(storeId, other, labels) is var common && common < labels.Count)
+                sum += Math.Pow(100, labels.Count - common - 1);
+        }
+
+        return sum;
+    }
+
+    /// <summary>Returns whether the store differs from all others in the largest unit. Then no other store is farther.</summary>
+    public bool IsFarthest(ulong storeId, IEnumerable<ulong> others)
+    {
+        foreach (var other in others)
+        {
+            if (other != storeId && CommonUnits(storeId, other, Locations) > 0)
+                return false;
+        }
+
+        return true;
+    }
+
+    private uint CountOf(PlacementRule rule) => rule.CountOr(config.MaxReplicas);
+
+    private IReadOnlyList<string> LocationsOf(PlacementRule? rule) =>
+        rule is { LocationLabels.Count: > 0 } ? rule.LocationLabels : config.LocationLabels;
+
+    private string IsolationOf(PlacementRule rule) => rule.LocationLabels.Count > 0 ? rule.IsolationLevel : config.IsolationLevel;
+
+    private int CommonUnits(ulong a, ulong b, IReadOnlyList<string> labels)
+    {
+        var common = 0;
+        while (common < labels.Count && stores.LabelOf(a, labels[common]) == stores.LabelOf(b, labels[common]))
+            common++;
+        return common;
+    }
+
+    private List<ulong> Match(IEnumerable<ulong> storeIds, bool isolates)
+    {
+        var (holders, matched) = (Array.ConvertAll(rules, _ => new List<ulong>()), new List<ulong>());
+        foreach (var id in storeIds)
+        {
+            if (!matched.Contains(id) && TryAssign(id, holders, isolates, moved: []))
+                matched.Add(id);
+        }
+
+        return matched;
+    }
+
+    /// <summary>Gives the store to a rule. If need be, it takes the place of another store, which goes to another rule.</summary>
+    private bool TryAssign(ulong storeId, List<ulong>[] holders, bool isolates, List<ulong> moved)
+    {
+        moved.Add(storeId);
+        for (var r = 0; r < rules.Length; r++)
+        {
+            if (!stores.Satisfies(storeId, rules[r]))
+                continue;
+            var held = holders[r];
+            var neighbour = isolates ? FindNeighbour(storeId, rules[r], held) : -1;
+            if (neighbour < 0 && (rules.Length == 1 || held.Count < CountOf(rules[r])))
+            {
+                held.Add(storeId);
+                return true;
+            }
+
+            for (var i = 0; i < held.Count; i++)
+            {
+                var other = held[i];
+                if ((neighbour >= 0 && i != neighbour) || moved.Contains(other))
+                    continue;
+                held[i] = storeId;
+                if (TryAssign(other, holders, isolates, moved))
+                    return true;
+                held[i] = other;
+            }
+        }
+
+        return false;
+    }
+
+    /// <returns>The position of the store that the rule's isolation level forbids beside this one; -1 if there is none.</returns>
+    private int FindNeighbour(ulong storeId, PlacementRule rule, List<ulong> held)
+    {
+        var (labels, level) = (LocationsOf(rule), IsolationOf(rule));
+        for (var i = 0; level.Length > 0 && i < held.Count; i++)
+        {
+            if (labels.Take(CommonUnits(storeId, held[i], labels)).Contains(level))
+                return i;
+        }
+
+        return -1;
+    }
+}

@@ -1,0 +1,154 @@
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>
+/// Lets a follower in another site get its snapshot from a replica in its own site, the delegate. The leader polls the delegate, which
+/// makes a snapshot and says what has become of it. The leader announces that snapshot as its own, and names the store that has the rows.
+/// <para>
+/// The snapshot's index is at least what the leader had applied when it asked, and at most what it has applied when it announces. So the
+/// leader could have made the same snapshot itself. It does so after any failure of the delegate.
+/// </para>
+/// </summary>
+/// <param name="provide">Passes a snapshot for a follower, with its region and index, to Raft.</param>
+internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfig config, Action<ulong, Region?, ulong> provide)
+{
+    /// <summary>The number of election timeouts for which the leader waits for an offer, and then for each sign of life.</summary>
+    private const int PatienceTimeouts = 3;
+
+    /// <summary>What a leader has asked for, by the follower's id.</summary>
+    private readonly SortedList<ulong, Request> _requests = [];
+
+    /// <summary>A delegate's answer to the last request, by the follower's id.</summary>
+    private readonly Dictionary<ulong, DelegatedSnapshot> _answers = [];
+
+    private ulong _lastNumber;
+
+    /// <returns>False if this peer has to make the snapshot itself.</returns>
+    public bool TryDelegate(ulong to)
+    {
+        if (_requests.Remove(to) || RegionState.FindPeer(peer.Region, to) is not { CopiesLeader: false } follower
+            || !config.Topology.IsRemote(follower.StoreId) || peer.Region.MergeIsUnsettled)
+            return false;
+        var near = raft.Followers.Where(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 })
+            .Select(f => RegionState.FindPeer(peer.Region, f.Id))
+            .FirstOrDefault(p => p is not null && config.Topology.ShareSite(p.StoreId, follower.StoreId));
+        if (near is null)
+            return false;
+        var question = new DelegatedSnapshot { ForPeerId = to, Term = raft.Term, Number = ++_lastNumber, Index = raft.AppliedIndex };
+        _requests[to] = new Request(near, question);
+        Send(near, question);
+        return true;
+    }
+
+    /// <summary>Returns the store from which a follower has to pull an announced snapshot; 0 for this one.</summary>
+    public ulong SourceOf(ulong to, ulong index) =>
+        _requests.TryGetValue(to, out var request) && request.OfferedIndex == index ? request.Delegate.StoreId : 0;
+
+    public void Tick()
+    {
+        for (var i = _requests.Count - 1; i >= 0; i--)
+        {
+            var (to, request) = (_requests.Keys[i], _requests.Values[i]);
+            if (request.Question.Term != raft.Term || !raft.Followers.Any(f => f.Id == to && f.State != ReplicationState.Replicate))
+                _requests.RemoveAt(i);
+            else if (request.HasEnded)
+                continue;
+            else if (++request.WaitedTicks > PatienceTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks)
+                End(request, delivered: false);
+            else
+                Send(request.Delegate, request.Question);
+        }
+    }
+
+    public void Step(Protocol.Metapb.Peer from, DelegatedSnapshot message)
+    {
+        if (message.Term != raft.Term)
+            return;
+        if (message.State == DelegatedSnapshot.Types.State.Wanted)
+            Answer(from, message);
+        else if (_requests.TryGetValue(message.ForPeerId, out var request) && !request.HasEnded && Matches(message, request.Question))
+            OnAnswer(request, message);
+    }
+
+    /// <param name="region">Null if the snapshot could not be made.</param>
+    public void OnMade(ulong to, Region? region, ulong index)
+    {
+        if (!_answers.TryGetValue(to, out var answer))
+            return;
+        var state = region is null ? DelegatedSnapshot.Types.State.Failed : DelegatedSnapshot.Types.State.Offered;
+        _answers[to] = new DelegatedSnapshot(answer) { State = state, Region = region, Index = index };
+    }
+
+    public void OnEnded(ulong to, bool delivered)
+    {
+        var state = delivered ? DelegatedSnapshot.Types.State.Delivered : DelegatedSnapshot.Types.State.Failed;
+        if (_answers.TryGetValue(to, out var answer))
+            _answers[to] = new DelegatedSnapshot(answer) { State = state, Region = null };
+    }
+
+    /// <summary>Forgets the offers, because a peer hears nothing of them while it installs a snapshot itself.</summary>
+    public void OnSnapshotInstalled() => _answers.Clear();
+
+    private static bool Matches(DelegatedSnapshot a, DelegatedSnapshot b) => (a.Term, a.Number) == (b.Term, b.Number);
+
+    private void Answer(Protocol.Metapb.Peer leader, DelegatedSnapshot question)
+    {
+        if (_answers.TryGetValue(question.ForPeerId, out var known) && known.Term == question.Term && known.Number >= question.Number)
+        {
+            if (known.State != DelegatedSnapshot.Types.State.Wanted)
+                Send(leader, known);
+        }
+        else if (raft.AppliedIndex >= question.Index)
+        {
+            _answers[question.ForPeerId] = question;
+            peer.Out.SnapshotRequests = [.. peer.Out.SnapshotRequests, new SnapshotRequest(question.ForPeerId, question.Index)];
+        }
+    }
+
+    private void OnAnswer(Request request, DelegatedSnapshot answer)
+    {
+        if (answer.State != DelegatedSnapshot.Types.State.Offered)
+        {
+            End(request, delivered: answer.State == DelegatedSnapshot.Types.State.Delivered && answer.Index == request.OfferedIndex);
+            return;
+        }
+
+        if (request.OfferedIndex == 0 && answer.Index >= request.Question.Index && answer.Index <= raft.AppliedIndex)
+        {
+            request.OfferedIndex = answer.Index;
+            provide(answer.ForPeerId, answer.Region, answer.Index);
+        }
+
+        if (answer.Index == request.OfferedIndex)
+            request.WaitedTicks = 0;
+    }
+
+    /// <summary>The request stays until the follower has caught up, so that its next snapshot is not delegated.</summary>
+    private void End(Request request, bool delivered)
+    {
+        request.HasEnded = true;
+        raft.ReportSnapshot(request.Question.ForPeerId, delivered);
+    }
+
+    private void Send(Protocol.Metapb.Peer to, DelegatedSnapshot message) => peer.Out.Messages.Add(new RaftMessage
+    {
+        RegionId = peer.Region.Id,
+        FromPeer = peer.Self,
+        ToPeer = to,
+        RegionEpoch = peer.Region.RegionEpoch,
+        DelegatedSnapshot = message,
+    });
+
+    private sealed record Request(Protocol.Metapb.Peer Delegate, DelegatedSnapshot Question)
+    {
+        public int WaitedTicks { get; set; }
+
+        /// <summary>0 until the snapshot is announced.</summary>
+        public ulong OfferedIndex { get; set; }
+
+        public bool HasEnded { get; set; }
+    }
+}

@@ -1,0 +1,33 @@
+namespace TiKvActors.Regions.Snapshots;
+
+/// <summary>
+/// Decides how many chunks of a snapshot are under way: enough to keep a long link busy, but not so many that they queue up on a narrow
+/// one. Raft's messages would wait behind them.
+/// </summary>
+internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
+{
+    /// <summary>The size of a chunk with the default settings.</summary>
+    private const int UsualChunkBytes = 256 << 10;
+
+    /// <summary>An answer that takes longer has waited in a queue. The round trip counts only so far, because it may have, too.</summary>
+    private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
+
+    /// <summary>The factor allows for the pauses and the work of both stores.</summary>
+    private readonly int _maxSize = (int)Math.Min(
+        1 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
+
+    private readonly Dictionary<ulong, (TimeSpan At, int Size)> _requests = [];
+
+    public int Size { get; private set; } = 1;
+
+    public void NoteRequest(ulong chunk, TimeSpan now) => _requests.TryAdd(chunk, (now, Size));
+
+    public void NoteAnswer(ulong chunk, TimeSpan now)
+    {
+        if (!_requests.Remove(chunk, out var request))
+            return;
+        // On a busy link, the time of an answer is proportional to the window.
+        var fitting = Math.Ceiling(request.Size * _slowAnswer / (now - request.At));
+        Size = (int)Math.Min(fitting, Math.Min(Size + 1, _maxSize));
+    }
+}

@@ -1,0 +1,57 @@
+using System.Collections.Concurrent;
+
+namespace TiKvActors.Regions;
+
+/// <summary>Where the other stores are, as one store knows it: their sites, and the round trips to them. Thread-safe.</summary>
+internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
+{
+    /// <summary>The shortest of this many measurements counts. The others show the load of the stores rather than their distance.</summary>
+    private const int Samples = 5;
+
+    private const int MaxExtraTicks = 30;
+
+    private readonly ConcurrentDictionary<ulong, TimeSpan[]> _roundTrips = new();
+    private readonly Dictionary<ulong, int> _unanswered = [];
+    private volatile IReadOnlyDictionary<ulong, string> _sites = new Dictionary<ulong, string>();
+    private volatile int _extraTicks;
+
+    /// <summary>The ticks by which time-outs are longer than in a single site: two round trips to the farthest other site.</summary>
+    public int ExtraTicks => _extraTicks;
+
+    public bool HasRemoteStores => _sites.Keys.Any(IsRemote);
+
+    /// <param name="sites">The site of each store, including this one; empty for a store without a site.</param>
+    public void SetSites(IReadOnlyDictionary<ulong, string> sites)
+    {
+        _sites = sites;
+        CountExtraTicks();
+    }
+
+    /// <summary>Called by one thread at a time.</summary>
+    public void NoteRoundTrip(ulong otherId, TimeSpan time)
+    {
+        _unanswered[otherId] = 0;
+        _roundTrips[otherId] = [time, .. _roundTrips.GetValueOrDefault(otherId, []).Take(Samples - 1)];
+        CountExtraTicks();
+    }
+
+    /// <summary>Forgets the round trip to a store that no longer answers. Called by the same thread.</summary>
+    public void NoteProbe(ulong otherId)
+    {
+        if ((_unanswered[otherId] = _unanswered.GetValueOrDefault(otherId) + 1) > Samples && _roundTrips.TryRemove(otherId, out _))
+            CountExtraTicks();
+    }
+
+    /// <summary>Returns zero until the round trip is measured.</summary>
+    public TimeSpan RoundTripTo(ulong otherId) => _roundTrips.TryGetValue(otherId, out var times) ? times.Min() : TimeSpan.Zero;
+
+    /// <summary>Returns whether both stores have a site, and the other one's is not this one's.</summary>
+    public bool IsRemote(ulong otherId) => SiteOf(otherId).Length > 0 && SiteOf(storeId).Length > 0 && !ShareSite(storeId, otherId);
+
+    public bool ShareSite(ulong a, ulong b) => SiteOf(a) is { Length: > 0 } site && site == SiteOf(b);
+
+    private string SiteOf(ulong id) => _sites.GetValueOrDefault(id, "");
+
+    private void CountExtraTicks() => _extraTicks =
+        (int)Math.Min(Math.Round(2 * _sites.Keys.Where(IsRemote).Select(RoundTripTo).DefaultIfEmpty().Max() / tickInterval), MaxExtraTicks);
+}
