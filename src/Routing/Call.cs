@@ -109,6 +109,9 @@ internal sealed class Call
         _backoff ??= new Backoff(_shared.Environment.NextRandom);
         var pause = _backoff.Next(kind, atLeast);
         var remaining = Remaining;
+        // A last attempt without the time for an answer would turn a refused write into one with an unknown outcome.
+        if (_kind != CallKind.Read && (remaining - pause).TotalMilliseconds < Math.Min(pause.TotalMilliseconds / 2, 250))
+            pause = remaining;
         try
         {
             await Task.Delay(pause < remaining ? pause : remaining, _shared.Environment.Time, Cancellation).ConfigureAwait(false);
