@@ -159,6 +159,8 @@ internal sealed class OperatorController(
             region, leader, info.Pending, goal,
             id => !mayBegin ? "other regions come first" : WhyThrottled(id, info, running, view),
             () => ids.Take(1, events), now);
+        if (running is null && limit == 0 && step.Change is not null)
+            step = RegionStep.Wait("replica-schedule-limit is 0");
         // A replica in the same site might be the wrong one.
         if (step.Change is { Changes: [{ Peer: var added }] } && !region.Peers.Contains(added))
             added.CopiesLeader = goal.Unfit.Count > 0 || view.Health.FindingOf(region.Id) is not null;
