@@ -106,7 +106,7 @@ internal sealed record PeerConfig
     /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
     public TimeSpan BusyBackoff { get; init; } = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Returns these settings for a store that knows where the others are.</summary>
+    /// <summary>Returns a copy with this topology, whose round trips lengthen Raft's time-outs.</summary>
     public PeerConfig In(StoreTopology topology) =>
         this with { Topology = topology, Raft = Raft with { ExtraTicks = () => topology.ExtraTicks } };
 }

@@ -5,7 +5,7 @@ namespace TiKvActors.Regions;
 /// <summary>Where the other stores are, as one store knows it: their sites, and the round trips to them. Thread-safe.</summary>
 internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
 {
-    /// <summary>The shortest of this many measurements counts. The others show the load of the stores rather than their distance.</summary>
+    /// <summary>The number of round trips kept for each store. The shortest counts, because load inflates the longer ones.</summary>
     private const int Samples = 5;
 
     private const int MaxExtraTicks = 30;

@@ -64,7 +64,7 @@ internal sealed class PlaygroundPrompt(IReadOnlyList<IPlaygroundNode> nodes, Sit
     private async Task StartAsync(IPlaygroundNode node)
     {
         await node.StartAsync();
-        // With sites, the node may be unable to serve until the user has entered another command.
+        // A node in a site that is cut off can't serve. Waiting for it would keep the prompt from reading 'heal'.
         if (links is null)
             await node.ClientsServedAsync();
     }

@@ -214,7 +214,7 @@ internal sealed class ClusterView(
 
     public RuleFit LearnerFit(Region region) => new(RulesOf(region).Learners, stores, config);
 
-    /// <summary>Returns the rules for the role that the region's peer on this store has, and the stores of the others with it.</summary>
+    /// <summary>Returns the voter rules and the other voters' stores if the store has a voter; else the same for learners.</summary>
     public (RuleFit Fit, List<ulong> Others) RoleOf(RegionInfo info, ulong storeId) => info.Voters.Contains(storeId)
         ? (VoterFit(info.Region), [.. info.Voters.Where(id => id != storeId)])
         : (LearnerFit(info.Region), [.. info.Learners.Where(id => id != storeId)]);

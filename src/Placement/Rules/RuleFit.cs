@@ -55,7 +55,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     /// <summary>Returns how many of the stores can have a replica together, if each rule's replicas are isolated.</summary>
     public int CountIsolated(IEnumerable<ulong> storeIds) => Match(storeIds, isolates: true).Count;
 
-    /// <summary>Returns whether the rules' labels and counts allow a replica on the store, in addition to the others.</summary>
+    /// <summary>Returns whether the rules' labels and counts allow a replica on the store, besides those on the other stores.</summary>
     public bool HasRoom(ulong storeId, IEnumerable<ulong> others) =>
         rules is [var only] ? stores.Satisfies(storeId, only) : Keep(others.Append(storeId)).Contains(storeId);
 

@@ -2,7 +2,7 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Puts two stores into each site. The first two sites are near each other, and the others far away.</summary>
+/// <summary>Puts two stores into each site. The first two sites are near each other, and any further site is far away.</summary>
 internal static class SimSites
 {
     /// <summary>Returns zero in a run without sites.</summary>
@@ -20,7 +20,7 @@ internal static class SimSites
         return topology;
     }
 
-    /// <summary>Cuts the site of a store off from the others.</summary>
+    /// <summary>Cuts every link between the store's site and the other sites.</summary>
     public static void CutOff(StoreCluster cluster, ulong storeId)
     {
         var isInside = cluster.Stores.Select(s => s.Id).ToLookup(id => SiteOf(id) == SiteOf(storeId));
