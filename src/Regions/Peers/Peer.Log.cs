@@ -84,6 +84,9 @@ internal sealed partial class Peer
         var gain = target > _raft.TruncatedIndex ? target - _raft.TruncatedIndex : 0;
         if (gain <= (bytes < _config.LogCompactionThresholdBytes ? minEntries : 0) || target <= _proposedCompactIndex)
             return;
+        // The command is an entry itself. One for each entry that a lagging follower acknowledges would never let it catch up.
+        if (target == _proposedCompactIndex + 1 && target < AppliedIndex)
+            return;
         if (_raft.TermAt(target) is not { } term)
             return;
 

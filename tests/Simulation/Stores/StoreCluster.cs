@@ -25,9 +25,7 @@ internal sealed class StoreCluster
             ElectionTimeoutTicks = heartbeat * 2 + world.Random.Next(2, 5),
             ClockDriftBound = world.Pick([0.02, 0.1, 0.25]),
             MaxMessageBytes = world.Pick([1, 300, 1 << 20]),
-            // A window of 1 sends a distant follower one entry per round trip. Each entry that it acknowledges makes the leader
-            // append a compaction command, so the follower would never catch up.
-            MaxInflightMessages = world.Pick([profile.HasSites ? 4 : 1, 4, 256]),
+            MaxInflightMessages = world.Pick([1, 4, 256]),
             MaxInflightBytes = world.Pick([400L, 1 << 20]),
             MaxCachedLogBytes = world.Pick([0L, 600, 1 << 20]),
             MaxPendingBytes = world.Pick([1000L, 1 << 20]),
