@@ -187,3 +187,21 @@ groups:
         annotations:
           summary: "The schedule {{ $labels.schedule }} has made no good backup for {{ $value | humanizeDuration }}."
           action: "`tkv backup schedule list` says whether its backups fail or take too long."
+
+      - alert: TikvFeedLags
+        expr: max by (feed) (pd_feed_lag_seconds) > 300
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The log backup of feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind."
+          action: "`tkv ctl feed list` says whether it is paused, fails, or what it waits for. Meanwhile old versions pile up."
+
+      - alert: TikvFeedFails
+        expr: max by (feed) (pd_feed_failing) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Feed {{ $labels.feed }} cannot write its log or its full backup."
+          action: "`tkv ctl feed list` says why. Remove the cause on all PD nodes."

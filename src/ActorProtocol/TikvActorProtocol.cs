@@ -47,6 +47,10 @@ public sealed class TikvActorProtocol : IExtension
     /// <inheritdoc cref="Raw"/>
     public ActorSelection Transactions(string node, string systemName = NodeSystemName) => Select(node, systemName, "txn");
 
+    /// <summary>Selects the actor that takes <see cref="WatchRequests"/>. Any node will do. A node that is down gives no answer.</summary>
+    /// <inheritdoc cref="Raw"/>
+    public ActorSelection Watches(string node, string systemName = NodeSystemName) => Select(node, systemName, "watch");
+
     private ActorSelection Select(string node, string systemName, string actor)
     {
         ArgumentNullException.ThrowIfNull(node);

@@ -226,6 +226,15 @@ internal static class LogMessages
     public static void ImportNotFinished(this ILoggingAdapter log, ulong id, string reason) =>
         log.Warning("TKA465 Cannot open the keys of import {ImportId} yet: {Reason}", id, reason);
 
+    public static void FeedStarted(this ILoggingAdapter log, string name, string location) =>
+        log.Info("TKA466 Writing the log of feed {Feed} to {Location}", name, location);
+
+    public static void FeedFailed(this ILoggingAdapter log, string name, string reason) =>
+        log.Warning("TKA467 Feed {Feed} fails, and keeps trying: {Reason}", name, reason);
+
+    public static void FeedHasGap(this ILoggingAdapter log, string name, string reason) =>
+        log.Warning("TKA468 The log of feed {Feed} has a gap, and begins again with a full backup: {Reason}", name, reason);
+
     public static void ReplicasEqualAgain(this ILoggingAdapter log, ulong regionId) =>
         log.Warning("TKA451 Region {RegionId} has passed a verification: its replicas are equal again", regionId);
 

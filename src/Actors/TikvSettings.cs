@@ -6,6 +6,7 @@ using Akka.Cluster.Tools.Singleton;
 using Akka.Configuration;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Etcd;
+using TiKvActors.Feeds;
 using TiKvActors.Meta;
 using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
@@ -46,6 +47,8 @@ public sealed partial record TikvSettings
 
     /// <summary>The node's memory and file descriptors.</summary>
     public ResourceBudget Budget { get; private init; } = null!;
+
+    internal FeedSettings Feeds { get; private init; } = null!;
 
     internal PdSettings Pd { get; private init; } = null!;
 
@@ -111,6 +114,7 @@ public sealed partial record TikvSettings
             ApiVersion = apiVersion,
             Storage = StorageSettings.From(system, budget),
             Budget = budget,
+            Feeds = new FeedSettings(SizeOrAuto(config, "store.max-feeds-size", budget.FeedBytes)),
             Pd = new PdSettings(
                 new PdConfig(Count(pd, "initial-stores"), apiVersion, (uint)Count(pd, "id-window"))
                 {

@@ -2,6 +2,7 @@ using System.Globalization;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Jobs;
+using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
 
 namespace TiKvActors.Backup;
@@ -83,7 +84,7 @@ public sealed class BackupApi
     }
 
     /// <summary>Returns the name that a backup gets by default.</summary>
-    private static string NameAt(DateTimeOffset time) =>
+    internal static string NameAt(DateTimeOffset time) =>
         time.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss.fff'Z'", CultureInfo.InvariantCulture);
 
     private Task<T> RunAsync<T>(
@@ -92,10 +93,15 @@ public sealed class BackupApi
         ArgumentNullException.ThrowIfNull(location);
         return BulkClient.RunAsync(_client, async cluster =>
         {
+            if (options.ToTimestamp is not null)
+                return await PointInTime.UseAsync(location, options, RunJobAsync, cancellation);
             var files = await location.FindAsync(options.Name, options.Key, cancellation);
             if (options.Name is null)
                 options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");
-            return await run(await RestoreJob.OpenAsync(cluster, files, options, cancellation));
+            return await RunJobAsync(files, (await files.ReadCompleteAsync(cancellation)).Manifest);
+
+            async Task<T> RunJobAsync(IRowFiles rows, Manifest manifest) =>
+                await run(await RestoreJob.OpenAsync(cluster, rows, manifest, options, cancellation));
         }, cancellation);
     }
 }

@@ -1,5 +1,6 @@
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Locations;
+using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
 
 namespace TiKvActors.Backup;
@@ -76,10 +77,40 @@ public sealed class BackupLocation : IDisposable
             return manifest.ToInfo(files.Name);
         }, cancellationToken);
 
-    /// <summary>Deletes a backup in any state. Other files in its folder stay.</summary>
+    /// <summary>Lists the logs that feeds have written, with the times that they can restore.</summary>
+    public Task<IReadOnlyList<BackupLogInfo>> ListLogsAsync(CancellationToken cancellationToken = default) =>
+        Task.Run<IReadOnlyList<BackupLogInfo>>(
+            async () => (await ReadLogsAsync(cancellationToken)).ConvertAll(log => log.ToInfo()), cancellationToken);
+
+    /// <summary>Reads and checks every file of a log, and of the full backups with which its windows begin.</summary>
+    /// <param name="name">A <see cref="BackupLogInfo.Name"/>.</param>
+    /// <inheritdoc cref="GetAsync" path="/exception"/>
+    public Task VerifyLogAsync(
+        string name, BackupKey? key = null, IProgress<TransferProgress>? progress = null, CancellationToken cancellationToken = default) =>
+        Task.Run(async () =>
+        {
+            var log = LogOf(name, key);
+            var (segments, problems) = LogFiles.IsName(name) ? await log.ReadSegmentsAsync(cancellationToken) : ([], []);
+            if (problems.Count > 0)
+                throw new BackupUnreadableException(problems[0]);
+            if (segments.Count == 0)
+                throw new BackupNotFoundException($"there is no log {log}");
+            await log.Rows.VerifyAsync(log.DataFilesOf(segments, segments[0].From), progress, cancellationToken);
+            var history = new LogHistory(name, segments, problems, await ListAsync(cancellationToken));
+            if (history.Backups.FirstOrDefault(backup => log.Owns(backup) && backup.State == BackupState.Damaged) is { } damaged)
+                throw new BackupUnreadableException(damaged.Problem!);
+            foreach (var window in history.Windows())
+                await VerifyAsync(history.FindBase(window.From)!.Name, key, progress, cancellationToken);
+        }, cancellationToken);
+
+    /// <summary>Deletes a backup in any state, or a log whose feed was removed. Other files in its folder stay.</summary>
     /// <returns>False if there is no such backup.</returns>
     public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default) =>
-        Task.Run(() => FilesOf(name, key: null).DeleteAsync(cancellationToken), cancellationToken);
+        Task.Run(
+            () => LogFiles.IsName(name)
+                ? LogOf(name, null).DeleteAsync(cancellationToken)
+                : FilesOf(name, null).DeleteAsync(cancellationToken),
+            cancellationToken);
 
     /// <summary>Closes the connections to the storage.</summary>
     public void Dispose() => _storage.Dispose();
@@ -87,7 +118,28 @@ public sealed class BackupLocation : IDisposable
     /// <summary>Returns the full path of the folder, or the URL without its parameters.</summary>
     public override string ToString() => _storage.Describe("");
 
-    internal BackupFiles FilesOf(string name, BackupKey? key) => new(_storage, name, key);
+    internal BackupFiles FilesOf(string name, BackupKey? key) =>
+        BackupFiles.IsName(name) ? new(_storage, name, key)
+        : LogFiles.IsName(name) ? throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to")
+        : throw new InvalidRequestException(
+            $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first");
+
+    internal LogFiles LogOf(string name, BackupKey? key) => new(_storage, name, key);
+
+    internal async Task<List<LogHistory>> ReadLogsAsync(CancellationToken cancellation)
+    {
+        var (logs, backups) = (new List<LogHistory>(), default(IReadOnlyList<BackupInfo>));
+        foreach (var name in (await _storage.ListFoldersAsync(cancellation)).Where(LogFiles.IsName).Order(StringComparer.Ordinal))
+        {
+            var log = LogOf(name, key: null);
+            var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
+            segments = await log.WithoutLossesAsync(segments, cancellation);
+            if (segments.Count + problems.Count > 0)
+                logs.Add(new LogHistory(name, segments, problems, backups ??= await ListAsync(cancellation)));
+        }
+
+        return logs;
+    }
 
     /// <param name="name">Null for the newest complete backup.</param>
     internal async Task<BackupFiles> FindAsync(string? name, BackupKey? key, CancellationToken cancellation)
@@ -99,6 +151,10 @@ public sealed class BackupLocation : IDisposable
         if (all.FirstOrDefault(backup => backup.State == BackupState.Damaged) is { } damaged)
             throw new BackupUnreadableException($"{damaged.Problem}. That may be the newest backup: to use another one, give its name");
         var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
+        // The full backups of feeds lack raw keys.
+        var logs = (await _storage.ListFoldersAsync(cancellation)).Where(LogFiles.IsName).Select(log => LogOf(log, key)).ToList();
+        if (complete.FindAll(backup => !logs.Exists(log => log.Owns(backup))) is [_, ..] others)
+            complete = others;
         if (complete.DistinctBy(backup => backup.Scope).Count() > 1)
             throw new InvalidRequestException($"{this} has backups of different keyspaces or ranges: give the name of one");
         return complete is [.., var newest]

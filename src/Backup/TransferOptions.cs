@@ -89,6 +89,16 @@ public sealed record RestoreOptions : TransferOptions
 
     /// <summary>Also restores PD's changed settings and the placement rules. They must suit the stores of the cluster.</summary>
     public bool WithSettings { get; init; }
+
+    /// <summary>
+    /// Takes the transactional keys as they were at this timestamp, from a log and the newest full backup before it. Milliseconds since
+    /// 1970 UTC shifted left by 18 bits will do, and <see cref="ulong.MaxValue"/> is the end of the log. <see cref="Name"/> may then name
+    /// the log or the full backup.
+    /// </summary>
+    public ulong? ToTimestamp { get; init; }
+
+    /// <summary>The folder in which a log is sorted. It needs room for twice the changes. By default, the system's.</summary>
+    public string? TemporaryFolder { get; init; }
 }
 
 /// <summary>The options of <see cref="ImportApi.LoadAsync"/>.</summary>

@@ -14,5 +14,8 @@ public static class TikvClientAdmin
 
         /// <summary>Manages the schedules by which PD makes backups.</summary>
         public BackupScheduleApi BackupSchedules => new(client.Cluster);
+
+        /// <summary>Manages the named feeds, which write log backups.</summary>
+        public FeedApi Feeds => new(client.Cluster);
     }
 }

@@ -1,6 +1,7 @@
 using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Transport;
+using TiKvActors.Client.Watches;
 
 namespace TiKvActors.Client;
 
@@ -72,6 +73,16 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     public static Task<TikvClient> ConnectAsync(
         string connectionString, TikvClientOptions? options = null, CancellationToken cancellationToken = default) =>
         OpenAsync(() => new TikvClient(connectionString, options), cancellationToken);
+
+    /// <inheritdoc/>
+    public IAsyncEnumerable<WatchUpdate> WatchAsync(
+        WatchRange range, WatchOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        options ??= new WatchOptions();
+        options.Check(range);
+        return new Watcher(Cluster, Transactions, () => WatchedKeys.Of(options.Raw ? Cluster.Keys : Cluster.TxnKeys, range), options)
+            .RunAsync(cancellationToken);
+    }
 
     /// <summary>Returns the API mode of the cluster. Connects if necessary.</summary>
     /// <inheritdoc cref="ConnectAsync" path="/exception"/>

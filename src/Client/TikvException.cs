@@ -50,3 +50,18 @@ public sealed class ClusterNotReadyException(string message, Exception? inner = 
 /// The outcome of a write is unknown: it may have happened, may still happen, or may never happen. Read the key before deciding what to do.
 /// </summary>
 public sealed class UndeterminedException(string message, Exception? inner = null) : TikvException(message, inner);
+
+/// <summary>
+/// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, or the cursor is from
+/// another cluster. Forget what the watch has delivered, and begin again with <see cref="WatchOptions.CurrentValues"/>.
+/// </summary>
+public sealed class HistoryLostException(string message) : TikvException(message)
+{
+    internal string Reason { get; private init; } = "";
+
+    internal static HistoryLostException After(ulong timestamp, string why) =>
+        new($"the changes after timestamp {timestamp} are not all there any more: {why}. Begin again with the current values")
+        {
+            Reason = why,
+        };
+}

@@ -16,6 +16,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.MetaStoragepb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.ResourceManagerpb;
+using ChangeData = TiKvActors.Protocol.Cdcpb.ChangeData;
 using Etcdserverpb = TiKvActors.Protocol.Etcdserverpb;
 using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 
@@ -167,6 +168,7 @@ public sealed class GrpcNode : IAsyncDisposable
         [
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
             new GrpcService(Protocol.Bulk.Descriptor, binder => Protocol.Bulk.BindService(binder, new BulkService(service))),
+            new GrpcService(ChangeData.Descriptor, binder => ChangeData.BindService(binder, new ChangeDataService(actors))),
         ];
     }
 

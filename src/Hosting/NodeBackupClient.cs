@@ -1,5 +1,7 @@
 using TiKvActors.Actors.Backups;
 using TiKvActors.Backup;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 
@@ -25,9 +27,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         {
             Name = name,
             Keyspace = spec.Keyspace.Length > 0 ? spec.Keyspace : null,
-            Key = spec.KeyFile.Length > 0 ? BackupKey.FromFile(spec.KeyFile)
-                : spec.KeyVariable.Length > 0 ? BackupKey.FromEnvironment(spec.KeyVariable)
-                : null,
+            Key = ReadKey(spec.KeyFile, spec.KeyVariable),
             BytesPerSecond = spec.HasBytesPerSecond ? spec.BytesPerSecond : null,
             Progress = new ProgressRelay(report),
         };
@@ -43,12 +43,24 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         await opened.DeleteAsync(name, cancellationToken).ConfigureAwait(false);
     }
 
+    public async Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken)
+    {
+        var key = ReadKey(feed.Spec.KeyFile, feed.Spec.KeyVariable);
+        using var location = BackupLocation.Open(feed.Spec.Location);
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            await new LogJob(new BulkClient(client), location, feed, key, report).RunAsync(cancellationToken).ConfigureAwait(false);
+    }
+
     public async Task FinishImportAsync(Import import, CancellationToken cancellationToken)
     {
         var client = createClient();
         await using (client.ConfigureAwait(false))
             await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
     }
+
+    private static BackupKey? ReadKey(string file, string variable) =>
+        file.Length > 0 ? BackupKey.FromFile(file) : variable.Length > 0 ? BackupKey.FromEnvironment(variable) : null;
 
     private static StoredBackup Describe(BackupInfo backup) => new(
         backup.Name, backup.State == BackupState.Complete, backup.Keys, backup.Bytes, backup.StoredBytes,

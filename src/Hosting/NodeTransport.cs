@@ -26,6 +26,8 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
 
     public ICallerQueue Callers => _network.Callers;
 
+    public FeedConnections Feeds => _network.Feeds;
+
     /// <summary>Creates a client that connects at its first call.</summary>
     /// <exception cref="InvalidRequestException">An option is out of its range.</exception>
     public static TikvClient CreateClient(TikvClientOptions options, GrpcNodeSettings settings, Func<GrpcNode?> ports) => new(

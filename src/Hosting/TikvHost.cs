@@ -12,6 +12,7 @@ using TiKvActors.Client;
 using TiKvActors.Grpc;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting.Sessions;
+using TiKvActors.Hosting.Watches;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Hosting;
@@ -170,14 +171,20 @@ internal sealed class TikvHost : IAsyncDisposable
     private TikvExtension StartNode()
     {
         NodeBackups.Get(_system).Client = _plan.Grpc.Enabled
-            ? new NodeBackupClient(() => NodeTransport.CreateClient(new TikvClientOptions(), _plan.Grpc, () => _clients))
+            ? new NodeBackupClient(() => CreateClient(keyspace: null))
             : null;
         var tikv = Tikv.Get(_system);
         ConnectSessions();
+        tikv.AddActor(
+            WatchEndpoint.Props(CreateClient, SessionSettings.Read(_system.Settings.Config).MaxResponseBytes), WatchEndpoint.Name);
         // In this phase PD has moved to another node, too, so clients no longer need the ports of this one.
         CoordinatedShutdown.Get(_system).AddTask(CoordinatedShutdown.PhaseClusterExitingDone, "tikv-host", LeaveAsync);
         return tikv;
     }
+
+    private TikvClient CreateClient(string? keyspace) => _plan.Grpc.Enabled
+        ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _plan.Grpc, () => _clients)
+        : throw new InvalidRequestException("this node has no ports for gRPC clients (tikv.grpc.enabled)");
 
     private void ConnectSessions()
     {

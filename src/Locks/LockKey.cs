@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
+using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Locks;
@@ -10,7 +11,7 @@ namespace TiKvActors.Locks;
 internal sealed record Grant(Holder Holder, long RequestedAt);
 
 /// <summary>Changes the <see cref="LockRecord"/> of one lock. Each change is a transaction, and may be repeated. Thread-safe.</summary>
-internal sealed partial class LockKey(string name, ITransactionClient transactions, TikvLockOptions options, ILogger log)
+internal sealed partial class LockKey(string name, ITikvClient client, TikvLockOptions options, ILogger log)
 {
     private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan _longestPause = TimeSpan.FromMilliseconds(250);
@@ -76,7 +77,7 @@ internal sealed partial class LockKey(string name, ITransactionClient transactio
     /// <summary>Returns a holder whose lease has not expired; null if there is none.</summary>
     public async Task<Holder?> FindHolderAsync(CancellationToken cancellationToken)
     {
-        using var snapshot = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        using var snapshot = await client.Transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
         var record = Parse(await snapshot.GetAsync(_key, cancellationToken).ConfigureAwait(false));
         return Array.Find(record.Holders, holder => holder.Expires > TimeOf(snapshot.Timestamp));
     }
@@ -93,11 +94,13 @@ internal sealed partial class LockKey(string name, ITransactionClient transactio
             timeout = TimeSpan.MaxValue;
         ArgumentOutOfRangeException.ThrowIfLessThan(timeout, TimeSpan.Zero);
         var began = options.TimeProvider.GetTimestamp();
+        using var changes = new ChangeSignal(client, WatchRange.Key(_key), options.TimeProvider);
+        var untilExpiry = TimeSpan.Zero;
         for (var pause = _firstPause; ; pause = Min(pause * 2, _longestPause))
         {
             try
             {
-                var grant = await ChangeAsync(id, step, cancellationToken).ConfigureAwait(false);
+                var grant = await ChangeAsync(id, StepAndNoteExpiry, cancellationToken).ConfigureAwait(false);
                 if (grant is null && Remaining() <= TimeSpan.Zero)
                     return null;
                 // A grant that arrives too late for its first renewal is requested again.
@@ -109,10 +112,18 @@ internal sealed partial class LockKey(string name, ITransactionClient transactio
             catch (TikvException e) when (e.IsTransient && Remaining() > TimeSpan.Zero)
             {
                 LogFailure("acquire", name, e.Message);
+                untilExpiry = pause;
             }
 
-            if (Min(pause, Remaining()) is { Ticks: > 0 } wait)
-                await Task.Delay(wait, options.TimeProvider, cancellationToken).ConfigureAwait(false);
+            if (Remaining() is { Ticks: > 0 } left)
+                await changes.WaitAsync(Min(pause, left), Min(untilExpiry, left), cancellationToken).ConfigureAwait(false);
+        }
+
+        LockRecord StepAndNoteExpiry(LockRecord record, long token, DateTimeOffset now)
+        {
+            var after = step(record, token, now);
+            untilExpiry = Min(after.NextExpiry(now) - now, options.LeaseDuration) + _firstPause;
+            return after;
         }
 
         TimeSpan Remaining() => timeout - options.TimeProvider.GetElapsedTime(began);
@@ -120,7 +131,7 @@ internal sealed partial class LockKey(string name, ITransactionClient transactio
     }
 
     /// <returns>The lease that the step has given to the holder; null if it has given none.</returns>
-    private Task<Grant?> ChangeAsync(Guid id, Step step, CancellationToken cancellationToken) => transactions.RunAsync(
+    private Task<Grant?> ChangeAsync(Guid id, Step step, CancellationToken cancellationToken) => client.Transactions.RunAsync(
         async transaction =>
         {
             var requestedAt = options.TimeProvider.GetTimestamp();

@@ -50,6 +50,14 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
         return isRefused ? this : this with { Holders = [.. others, candidate] };
     }
 
+    /// <summary>
+    /// Returns when a refused candidate must try again if the record doesn't change. A writer renews its precedence halfway.
+    /// </summary>
+    public DateTimeOffset NextExpiry(DateTimeOffset now) =>
+        new[] { WriterWaitsUntil, WriterWaitsUntil - (_writerPrecedence / 2) }
+            .Concat(Holders.Select(holder => (DateTimeOffset?)holder.Expires))
+            .Where(time => time > now).Min() ?? now;
+
     /// <summary>Extends a lease. That is safe even after it has expired: if it is still here, the lock was not granted since.</summary>
     public LockRecord Renew(Guid id, DateTimeOffset expires) =>
         Find(id) is { } own ? this with { Holders = [.. Release(id).Holders, own with { Expires = expires }] } : this;

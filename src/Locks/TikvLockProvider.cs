@@ -56,6 +56,6 @@ public sealed class TikvLockProvider
     private LockKey KeyOf(string name)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
-        return new LockKey(name, _client.Transactions, _options, _log);
+        return new LockKey(name, _client, _options, _log);
     }
 }

@@ -15,7 +15,7 @@ public sealed record TikvPersistenceOptions
     /// </summary>
     public bool? AllEvents { get; set; }
 
-    /// <summary>How long a live query pauses when it has caught up; 50 ms by default.</summary>
+    /// <summary>The shortest time between two looks of a live query for new events; 50 ms by default.</summary>
     public TimeSpan? RefreshInterval { get; set; }
 
     /// <summary>The last part of the plugins' ids, as in <c>akka.persistence.journal.tikv</c>. Letters, digits and hyphens.</summary>

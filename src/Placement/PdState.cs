@@ -75,6 +75,7 @@ internal sealed class PdState
     private readonly UnsafeRecovery _recovery;
     private readonly StateReset _reset;
     private readonly BackupScheduler _backups;
+    private readonly FeedTable _feeds;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
     /// <param name="metaMembers">Returns the current members of the meta group.</param>
@@ -183,6 +184,10 @@ internal sealed class PdState
         On<AddBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Add);
         On<ChangeBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Update);
         On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(Needs.Bootstrap, _backups.List);
+        _feeds = new FeedTable(_cluster, _keyspaces, _safePoints);
+        On<CreateFeedRequest, FeedResponse>(Needs.Bootstrap, _feeds.Create);
+        On<ChangeFeedRequest, FeedResponse>(Needs.Bootstrap, _feeds.Update);
+        On<ListFeedsRequest, ListFeedsResponse>(Needs.Bootstrap, _feeds.List);
         On<BeginImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Begin);
         On<AdvanceImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Advance);
         On<EndImportRequest, ImportResponse>(Needs.Bootstrap, _imports.End);
@@ -258,7 +263,10 @@ internal sealed class PdState
             GcEnded ended => _gc.EndRun(ended),
             BackupProgressed progressed => _backups.NoteProgress(progressed),
             // No event may follow the release. The next incarnation resumes the backup, or finds it complete.
-            BackupEnded ended => IsServing ? _backups.EndAttempt(ended, wall) : PdDecision.Reply(_cluster.OkHeader()),
+            BackupEnded or FeedProgressed or FeedEnded when !IsServing => PdDecision.Reply(_cluster.OkHeader()),
+            BackupEnded ended => _backups.EndAttempt(ended, wall),
+            FeedProgressed progressed => _feeds.NoteProgress(progressed, wall),
+            FeedEnded ended => _feeds.NoteEnd(ended, wall),
             _ => _handlers.GetValueOrDefault(command.GetType())?.Invoke(command, now, wall),
         };
     }
@@ -373,9 +381,9 @@ internal sealed class PdState
     /// <inheritdoc cref="OperatorController.TakePushes"/>
     public IReadOnlyList<PdPush> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
 
-    /// <summary>Returns the work on backups and imports that PD's node has to start or stop now.</summary>
+    /// <summary>Returns the work on backups, feeds and imports that PD's node has to start or stop now.</summary>
     public IReadOnlyList<BackupOrder> TakeBackupOrders(long wall) =>
-        IsServing ? [.. _backups.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
+        IsServing ? [.. _backups.TakeOrders(wall), .. _feeds.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
 
     /// <inheritdoc cref="ReplicaHealth.DifferentRegions"/>
     public int InconsistentRegions => _health.DifferentRegions;
@@ -460,6 +468,9 @@ internal sealed class PdState
             case ImportChanged changed:
                 _imports.Apply(changed);
                 break;
+            case FeedChanged changed:
+                _feeds.Apply(changed);
+                break;
             case BackupScheduleChanged changed:
                 _backups.Apply(changed);
                 break;
@@ -502,6 +513,7 @@ internal sealed class PdState
         Verdicts = { _health.Findings },
         Imports = { _imports.All },
         BackupSchedules = { _backups.All },
+        Feeds = { _feeds.All },
     };
 
     public void Restore(PlacementSnapshot snapshot)
@@ -530,6 +542,8 @@ internal sealed class PdState
             _imports.Apply(new ImportChanged { Id = import.Id, Import = import });
         foreach (var schedule in snapshot.BackupSchedules)
             _backups.Apply(new BackupScheduleChanged { Name = schedule.Spec.Name, Record = schedule });
+        foreach (var feed in snapshot.Feeds)
+            _feeds.Apply(new FeedChanged { Name = feed.Spec.Name, Record = feed });
         _settings.Refresh();
         _patrol.Restart();
     }

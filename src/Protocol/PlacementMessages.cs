@@ -133,3 +133,13 @@ public sealed partial class ChangeBackupScheduleRequest : IPdRequest;
 public sealed partial class ListBackupSchedulesRequest : IPdRequest;
 
 public sealed partial class ListBackupSchedulesResponse : IPdResponse;
+
+public sealed partial class CreateFeedRequest : IPdRequest;
+
+public sealed partial class FeedResponse : IPdResponse;
+
+public sealed partial class ChangeFeedRequest : IPdRequest;
+
+public sealed partial class ListFeedsRequest : IPdRequest;
+
+public sealed partial class ListFeedsResponse : IPdResponse;

@@ -32,14 +32,19 @@ internal sealed class ReadProgress(MetaPeer self)
     public ReadProgressTable? Table { private get; set; }
 
     /// <summary>The peer's safe timestamp; 0 if it serves no stale reads yet.</summary>
-    public ulong SafeTs
+    public ulong SafeTs => Reached.SafeTs;
+
+    /// <summary>The peer's safe timestamp, and the index that it depends on.</summary>
+    public ReadState Reached
     {
         get
         {
             lock (_gate)
-                return _reached.SafeTs;
+                return _reached;
         }
     }
+
+    public bool IsLeader => Volatile.Read(ref _leaderId) == self.Id;
 
     /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>
     public void NoteDemand() => Table?.NoteDemand();

@@ -162,6 +162,13 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
     }
 }
 
+/// <summary>Deletes ranges of transactional keys with all their versions. It is proposed once it has a timestamp.</summary>
+internal abstract class EraseRequest(Context context, TimeSpan deadline) : WriteRequest(context, deadline)
+{
+    /// <summary>Writes the timestamp of the deletion into its mutations.</summary>
+    public abstract void Stamp(ulong timestamp);
+}
+
 /// <summary>
 /// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A request has one step or
 /// several. Each step latches its keys, reads and writes anew.

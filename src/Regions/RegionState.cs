@@ -49,7 +49,7 @@ internal static class RegionState
     {
         var next = region.Clone();
         next.GcSafePoint = safePoint;
-        return next;
+        return next.Erasures.Count == 0 ? next : Erasures.Add(next);
     }
 
     private static bool IsJoint(Region region) => region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
@@ -290,7 +290,7 @@ internal static class RegionState
         next.ErasedAt = Math.Max(source.ErasedAt, target.ErasedAt);
         next.MergeIndex = index;
         next.MergeIsUnsettled = true;
-        return next;
+        return Erasures.Add(next, source.Erasures);
     }
 
     public static Region WithSettledMerge(Region region)
@@ -310,6 +310,7 @@ internal static class RegionState
             ImportId = parent.ImportId,
             IsImporting = parent.IsImporting,
             ErasedAt = parent.ErasedAt,
+            Erasures = { parent.Erasures },
         };
         for (var i = 0; i < parent.Peers.Count; i++)
             part.Peers.Add(new MetaPeer(parent.Peers[i]) { Id = ids.NewPeerIds[i] });

@@ -32,6 +32,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     public ValueTask<CachedRegion> LocateBelowAsync(Call call, ByteString end) =>
         Cache.FindBelow(end) is { } known ? new(known) : LoadAsync(call, () => Cache.FindBelow(end), () => AskForBelowAsync(call, end));
 
+    /// <inheritdoc cref="StoreTable.AddressOfAsync"/>
+    public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) => _stores.AddressOfAsync(call, storeId);
+
     /// <summary>Sends a request about one key, and repeats it until it is answered.</summary>
     public async Task<TResponse> SendAsync<TResponse>(
         Call call, ByteString requestKey, Func<IRegionRequest> build, IReplicaChoice? replicas = null)

@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Stores;
-using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Transactions.Bulk;
 using TiKvActors.Transactions.Commands;
@@ -30,11 +29,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
     /// <param name="Now">The current time in milliseconds since 1970 UTC.</param>
-    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, long Now, PdTime PdTime, Func<PinnedSnapshots?>? Pins)
-    {
-        /// <summary>About the timestamp that PD would issue now.</summary>
-        public ulong Timestamp => (ulong)TimestampLayout.Compose(PdTime.Milliseconds ?? Now, 0);
-    }
+    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, long Now, Func<PinnedSnapshots?>? Pins);
 
     /// <param name="Keys">The kind of keys in the request.</param>
     /// <param name="Check">Returns why the request is invalid, independently of its region; null if it is valid.</param>
@@ -94,12 +89,12 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         Txn<MvccGetByKeyRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new MvccGetByKey(m, at.Deadline, at.Scope)),
         Txn<MvccGetByStartTsRequest>((_, _) => null, (m, at) => new MvccGetByStartTs(m, at.Deadline, at.Scope)),
         Txn<DeleteRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => Write(m, new DeleteRangeResponse(), at, DeleteTxnRange(m.StartKey, m.EndKey, KeysOf(m, at), at.Timestamp))),
+            (m, at) => Erase(m, m.StartKey, m.EndKey, at)),
         // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without
         // replicating that. Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the
         // whole range.
         Txn<UnsafeDestroyRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => Write(m, new UnsafeDestroyRangeResponse(), at, DeleteTxnRange(m.StartKey, m.EndKey, KeysOf(m, at)))),
+            (m, at) => Erase(m, m.StartKey, m.EndKey, at)),
         .. TxnCommands.Requests.Select(Command),
         Of<SplitRegionRequest>(KeyKind.Unknown, CheckSplit, (m, at) => new RawSplit(m, SplitKeys(m, at.Scope.Mode), at.Deadline, at.Scope)),
         Of<ReadIndexRequest>(KeyKind.Unknown, (_, _) => null, (m, at) => new ReadIndex(m, at.Deadline, at.Scope)),
@@ -135,7 +130,7 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     {
         if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
-        var at = new Arrival(deadline, scope, clock.UnixMilliseconds, pdTime, pins);
+        var at = new Arrival(deadline, scope, clock.UnixMilliseconds, pins);
         var (request, why) = _all[message.GetType()].Create(message, at);
         return request is not null && CheckTimestamp(message, request) is { } invalid ? (null, invalid) : (request, why);
     }
@@ -182,23 +177,9 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
 
     private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
 
-    /// <summary>
-    /// Deletes all versions and locks in a range, without regard to transactions. If the range also contains data of another API version,
-    /// that data is kept.
-    /// </summary>
-    /// <param name="erasedAt">Fails the backups that began before this timestamp. 0 for a range that is never read again.</param>
-    private static Request[] DeleteTxnRange(ByteString start, ByteString end, TxnKeys keys, ulong erasedAt = 0)
-    {
-        var own = keys.PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));
-        return [.. own.SelectMany(part => ColumnFamilies.OfData.Select(family => new Request
-        {
-            CmdType = CmdType.DeleteRange,
-            DeleteRange = new Protocol.RaftCmdpb.DeleteRangeRequest
-            {
-                Cf = ColumnFamilies.NameOf(family), StartKey = part.Start, EndKey = part.End, ErasedAt = erasedAt,
-            },
-        }))];
-    }
+    /// <summary>If the range also contains data of another API version, that data is kept.</summary>
+    private static EraseRange Erase(IRegionRequest message, ByteString start, ByteString end, Arrival at) =>
+        new(message, KeysOf(message, at).PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end)), at.Deadline, at.Scope);
 
     private static string? First<T>(IEnumerable<T> items, Func<T, string?> check)
     {

@@ -33,6 +33,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         ["/backups"] = typeof(BackupsPage),
         ["/data"] = typeof(DataPage),
         ["/key"] = typeof(KeyPage),
+        ["/watch"] = typeof(WatchPage),
         ["/events"] = typeof(EventsPage),
         ["/settings"] = typeof(SettingsPage),
     };

@@ -45,6 +45,8 @@ internal sealed partial class FakeCluster : ITransport
 
     public ICallerQueue Callers { get; set; } = new InlineCallerQueue();
 
+    public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
+
     public delegate Task<IRegionResponse?> KvHandler(string address, IRegionRequest request, Delivery delivery, CancellationToken attempt);
 
     public delegate Task<IPdResponse?> PdHandler(string address, IPdRequest request, CancellationToken attempt);

@@ -26,6 +26,7 @@ public class DependencyTests
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf", "Cronos")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Etcd", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.Feeds", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.ActorProtocol", "TiKvActors.Protocol", "Google.Protobuf", "Akka")]
     [InlineData("TiKvActors.Persistence.RocksDb", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf",
         "Akka", "Akka.Persistence")]
@@ -35,7 +36,7 @@ public class DependencyTests
         "TiKvActors.Transactions", "TiKvActors.Placement",
         "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster",
         "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Persistence", "Akka.Remote", "DotNetty.Transport", "DotNetty.Common",
-        "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "TiKvActors.Etcd", "Hyperion")]
+        "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "TiKvActors.Etcd", "TiKvActors.Feeds", "Hyperion")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf")]
     [InlineData(
@@ -46,7 +47,8 @@ public class DependencyTests
         "TiKvActors.Grpc",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "TiKvActors.Monitoring",
         "Google.Protobuf", "Akka", "Akka.Cluster", "Grpc.Core.Api", "Grpc.Net.Client", "Grpc.Net.Common", "Grpc.AspNetCore.Server",
-        "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection", "TiKvActors.Etcd")]
+        "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection", "TiKvActors.Etcd",
+        "TiKvActors.Feeds")]
     [InlineData(
         "TiKvActors.Hosting",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
@@ -54,7 +56,7 @@ public class DependencyTests
         "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection", "TiKvActors.Backup", "TiKvActors.PluginClient")]
     [InlineData("TiKvActors.Caching", "TiKvActors.Client", "TiKvActors.Protocol")]
     [InlineData("TiKvActors.Locks", "TiKvActors.Client", "TiKvActors.Protocol", "DistributedLock.Core")]
-    [InlineData("TiKvActors.PluginClient", "TiKvActors.Client", "Akka", "Akka.DependencyInjection")]
+    [InlineData("TiKvActors.PluginClient", "TiKvActors.Client", "Akka", "Akka.DependencyInjection", "Akka.Streams")]
     [InlineData(
         "TiKvActors.Coordination",
         "TiKvActors.Client", "TiKvActors.Locks", "TiKvActors.PluginClient", "Akka", "Akka.Coordination", "Akka.Hosting")]

@@ -16,6 +16,7 @@ public class ReadmeTests(SharedPlayground cluster)
     [InlineData("README.md", "ReadmeTransaction.cs", "")]
     [InlineData("README.md", "../Plugins.Tests/ReadmeTests.cs", "")]
     [InlineData("docs/concepts/transactions.md", "ReadmeActor.cs", "")]
+    [InlineData("docs/start/watch.md", "Watches/WatchExamples.cs", "")]
     public void Page_shows_the_example_that_is_compiled(string page, string file, string before)
     {
         var source = File.ReadAllLines(Path.Combine(Repository.Root, "tests", "Host.Tests", file));

@@ -15,6 +15,9 @@ public class Intercepted : DispatchProxy, ITikvClient
 
     public ITransactionClient Transactions => (ITransactionClient)this;
 
+    public IAsyncEnumerable<WatchUpdate> WatchAsync(WatchRange range, WatchOptions? options, CancellationToken cancellationToken) =>
+        _inner.WatchAsync(range, options, cancellationToken);
+
     public static Intercepted Wrap(ITikvClient client)
     {
         var wrapper = (Intercepted)Create<ITransactionClient, Intercepted>();

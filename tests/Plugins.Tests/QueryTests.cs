@@ -1,7 +1,6 @@
 using Akka.Hosting;
 using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
-using Akka.Streams;
 using Akka.Streams.Dsl;
 using TiKvActors.Persistence;
 
@@ -77,7 +76,7 @@ public sealed class QueryTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Cancelled_query_stops_polling()
+    public async Task Live_query_is_quiet_until_an_event_wakes_it()
     {
         var (client, calls) = (Intercepted.Wrap(shared.Cluster.Client), 0);
         client.OnCall = result =>
@@ -88,12 +87,12 @@ public sealed class QueryTests(SharedCluster shared)
         var options = shared.NewJournal() with { ConnectionString = null, RefreshInterval = TimeSpan.FromMilliseconds(1) };
         await using var app = await Application.StartAsync(
             akka => akka.AddSetup(new PluginClient.TikvClientSetup(_ => client)).WithTikvPersistence(options));
-        var stop = KillSwitches.Shared("test");
-        var query = app.RunAsync(app.Queries.EventsByTag("red").Via(stop.Flow<EventEnvelope>()));
-        await Eventually.TrueAsync(() => calls > 3, "polls");
-        stop.Shutdown();
-        await query;
+        var (byTag, byId) = (app.Queries.EventsByTag("red"), app.Queries.EventsByPersistenceId("a", 1, 9));
+        var queries = Task.WhenAll(app.EventsAsync(byTag.Take(1)), app.EventsAsync(byId.Take(1)));
+        await Eventually.TrueAsync(() => calls > 1, "the first looks");
         await Eventually.TrueAsync(IsQuietAsync, "the end of the polls");
+        await app.Entity("a").PersistAsync(Red("late"));
+        Assert.All(await queries, events => Assert.Equal(["late"], events));
 
         async Task<bool> IsQuietAsync()
         {

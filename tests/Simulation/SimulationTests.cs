@@ -89,20 +89,25 @@ public class SimulationTests
         Assert.True(coverage["snapshots: pulled within the site"] > 3, $"{coverage}");
     }
 
-    /// <summary>This profile, too, is used only by name.</summary>
+    /// <summary>These profiles, too, are used only by name.</summary>
     [Fact]
-    public void Simulation_of_imports_finds_no_violation()
+    public void Simulation_of_imports_finds_no_violation() => RunWithMerges("merges-imports", Stores.ImportRun.Probes);
+
+    [Fact]
+    public void Simulation_of_watches_finds_no_violation() => RunWithMerges("merges-watches", Stores.WatchRun.Probes);
+
+    private static void RunWithMerges(string profile, IReadOnlyList<string> ownProbes)
     {
         var level = SimLevel.Of("merges");
         var coverage = new Coverage();
         for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
         {
-            var result = level.Run(seed, "merges-imports", level.DefaultSteps, null);
+            var result = level.Run(seed, profile, level.DefaultSteps, null);
             coverage.Add(result.Coverage);
             Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
         }
 
-        string[] probes = [.. Stores.ImportRun.Probes, "merges: applied by a replica", "snapshots: pulled", "hibernation: of a leader"];
+        string[] probes = [.. ownProbes, "merges: applied by a replica", "snapshots: pulled", "hibernation: of a leader"];
         Assert.DoesNotContain(probes, probe => coverage[probe] == 0);
     }
 

@@ -16,6 +16,7 @@ internal sealed class BackupRunner : UntypedActor
     private readonly IBackupClient? _client = NodeBackups.Get(Context.System).Client;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly Dictionary<string, CancellationTokenSource> _backups = [];
+    private readonly Dictionary<string, CancellationTokenSource> _feeds = [];
     private readonly Dictionary<ulong, CancellationTokenSource> _imports = [];
 
     private IBackupClient Client =>
@@ -35,6 +36,16 @@ internal sealed class BackupRunner : UntypedActor
                 break;
             case BackupEnded ended:
                 End(ended);
+                break;
+            case StartFeed order:
+                Start(order.Feed);
+                break;
+            case StopFeed order:
+                _ = _feeds.GetValueOrDefault(order.Name)?.CancelAsync();
+                break;
+            case FeedEnded ended:
+                _feeds.Remove(ended.Name);
+                Context.Parent.Tell(ended);
                 break;
             case FinishImport { Import: var import }:
                 if (!_imports.ContainsKey(import.Id))
@@ -59,7 +70,7 @@ internal sealed class BackupRunner : UntypedActor
     // Cancel would run the work's continuations on this actor's thread.
     protected override void PostStop()
     {
-        foreach (var work in _backups.Values.Concat(_imports.Values))
+        foreach (var work in _backups.Values.Concat(_feeds.Values).Concat(_imports.Values))
             _ = work.CancelAsync();
     }
 
@@ -73,6 +84,31 @@ internal sealed class BackupRunner : UntypedActor
             failure: e => new BackupEnded(order.Name, new BackupRun { Error = e.Message }));
 
         void Report(BackupRunProgress progress) => pd.Tell(new BackupProgressed(order.Name, progress), self);
+    }
+
+    private void Start(FeedRecord feed)
+    {
+        var (name, last) = (feed.Spec.Name, feed.Progress);
+        var (pd, self, stop) = (Context.Parent, Self, _feeds[name] = new CancellationTokenSource());
+        if (last.Error.Length == 0)
+            _log.FeedStarted(name, feed.Spec.Location);
+        Task.Run(() => Client.RunFeedAsync(feed, Report, stop.Token))
+            .PipeTo(Self, failure: e => new FeedEnded(name, stop.IsCancellationRequested ? null : LogFirst(e.Message)));
+
+        void Report(FeedProgress progress)
+        {
+            if (progress.GapEnd > last.GapEnd)
+                _log.FeedHasGap(name, progress.GapReason);
+            LogFirst(progress.Error);
+            pd.Tell(new FeedProgressed(name, last = progress), self);
+        }
+
+        string LogFirst(string error)
+        {
+            if (error.Length > 0 && last.Error.Length == 0)
+                _log.FeedFailed(name, error);
+            return error;
+        }
     }
 
     private void End(BackupEnded ended)

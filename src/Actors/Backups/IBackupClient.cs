@@ -18,6 +18,9 @@ public interface IBackupClient
 
     Task DeleteAsync(string location, string name, CancellationToken cancellationToken);
 
+    /// <summary>Writes the log of a feed until it is cancelled or fails.</summary>
+    Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken);
+
     /// <summary>Opens the ranges of an import that is committed or aborted, and ends it.</summary>
     Task FinishImportAsync(Import import, CancellationToken cancellationToken);
 }

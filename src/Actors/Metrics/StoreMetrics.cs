@@ -1,4 +1,5 @@
 using TiKvActors.Actors.Stores;
+using TiKvActors.Feeds;
 using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Metrics;
@@ -20,6 +21,11 @@ internal static class StoreMetrics
         metrics.Gauge("tikv.store.damaged_replicas", "Damaged replicas that are not replaced yet", () => counters.DamagedReplicas);
         metrics.Counter("tikv.store.failed_reads", "Reads for clients or snapshots that the disk has failed", () => counters.FailedReads);
         metrics.Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () => counters.AcknowledgedWrites);
+        metrics.Gauge("tikv.watch.subscriptions", "Subscriptions of watchers to regions", () => Feeds()?.Subscriptions ?? 0);
+        metrics.Gauge("tikv.watch.backlog_bytes", "The memory of the events that wait for watchers", () => Feeds()?.Bytes ?? 0);
+        metrics.Counter("tikv.watch.sent_rows", "Changes that were sent to watchers", () => Feeds()?.SentRows ?? 0);
+
+        StreamTotals? Feeds() => node()?.Services?.FeedTotals;
 
         IEnumerable<Sample> Sizes()
         {

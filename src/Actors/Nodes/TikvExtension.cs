@@ -194,6 +194,9 @@ public sealed class TikvExtension : IExtension
     /// <summary>The actor that answers clients' requests, <c>/user/tikv/kv</c>. Null while the engines are closed.</summary>
     public IActorRef? Gateway => Node?.Gateway;
 
+    /// <summary>The receiver of <see cref="FeedMessage"/>s; null while the store doesn't serve.</summary>
+    public IActorRef? Feeds => Node?.Feeds;
+
     /// <summary>
     /// Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the node has them.
     /// </summary>

@@ -53,6 +53,7 @@ internal sealed class PdMetrics : IDisposable
     private volatile CheckRegionsResponse? _regions;
     private volatile GetGCStateResponse? _gc;
     private volatile ListBackupSchedulesResponse? _backups;
+    private volatile ListFeedsResponse? _feeds;
 
     /// <param name="address">host:port of PD's node.</param>
     public PdMetrics(string address, PdState state)
@@ -84,6 +85,10 @@ internal sealed class PdMetrics : IDisposable
         _metrics.Gauge(
             "pd.backup.failures", "Failed attempts since a schedule's last good backup; 0 while it is paused",
             () => BySchedule((s, _) => s.Record.IsPaused ? 0 : s.Record.Failures));
+        _metrics.Gauge("pd.feed.lag_seconds", "The age of a feed's checkpoint", () => ByFeed(feed => feed.LagMillis / 1000.0));
+        _metrics.Gauge(
+            "pd.feed.failing", "1 if a feed can't write its log or its full backup",
+            () => ByFeed(feed => feed.State == FeedStatus.Types.State.Failing ? 1 : 0));
         _metrics.Gauge("tikv.pd.inconsistent_regions", "Regions whose replicas differ", () => state.InconsistentRegions);
         _metrics.Counter(
             "tikv.pd.verifications", "Comparisons of a region in which all replicas took part", () => state.CompletedVerifications);
@@ -104,6 +109,8 @@ internal sealed class PdMetrics : IDisposable
     public void Update(GetGCStateResponse gc) => _gc = gc;
 
     public void Update(ListBackupSchedulesResponse backups) => _backups = backups;
+
+    public void Update(ListFeedsResponse feeds) => _feeds = feeds;
 
     public void Dispose() => _metrics.Dispose();
 
@@ -132,6 +139,9 @@ internal sealed class PdMetrics : IDisposable
 
     private IEnumerable<Sample> BySchedule(Func<BackupScheduleStatus, long, double> read) => _backups is not { } backups ? [] :
         backups.Schedules.Select(s => new Sample(read(s, backups.NowMillis), ("schedule", s.Record.Spec.Name)));
+
+    private IEnumerable<Sample> ByFeed(Func<FeedStatus, double> read) =>
+        _feeds?.Feeds.Select(feed => new Sample(read(feed), ("feed", feed.Record.Spec.Name))) ?? [];
 
     private Sample[] FromGc(Func<GetGCStateResponse, Sample[]> read) => _gc is { } gc ? read(gc) : [];
 

@@ -35,6 +35,7 @@ internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActo
                 Context.Parent.Tell(new GetStoreStatusRequest { Header = header });
                 Context.Parent.Tell(new GetGCStateRequest { Header = header });
                 Context.Parent.Tell(new ListBackupSchedulesRequest { Header = header });
+                Context.Parent.Tell(new ListFeedsRequest { Header = header });
                 Context.Parent.Tell(new CheckRegionsRequest { Header = header });
                 Timers.StartSingleTimer(nameof(Poll), Poll.Instance, _interval);
                 break;
@@ -52,6 +53,9 @@ internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActo
                 break;
             case ListBackupSchedulesResponse backups:
                 metrics.Update(backups);
+                break;
+            case ListFeedsResponse feeds:
+                metrics.Update(feeds);
                 break;
             default:
                 Unhandled(message);

@@ -287,7 +287,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         if (entries.Count > 0 && isAwaited && _shell.Peer is { IsLeader: true })
             _monitor.OnApplying(entries[^1].Index);
         _services.Queues.Applying.Enter(entries.Count);
-        _applier.Tell(new Applier.Apply(_start.RegionId, entries, isAwaited), Self);
+        _applier.Tell(new Applier.Apply(_start.RegionId, entries, isAwaited || _services.Changes.IsWatched(_start.RegionId)), Self);
     }
 
     void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);

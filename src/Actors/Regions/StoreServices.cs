@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
+using TiKvActors.Feeds;
 using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
@@ -75,6 +76,10 @@ internal sealed record StoreServices
     public required StoreQueues Queues { get; init; }
 
     public required IReadOnlyList<ApplierInbox> Appliers { get; init; }
+
+    public required ChangeTap Changes { get; init; }
+
+    public StreamTotals FeedTotals { get; } = new();
 
     public required ReaderPool Readers { get; init; }
 

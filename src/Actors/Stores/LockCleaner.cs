@@ -19,6 +19,14 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class LockCleaner : UntypedActor, IWithTimers
 {
+    /// <summary>
+    /// Asks to resolve the expired locks of regions at once, because watchers wait. Is answered with <see cref="Blockers"/>.
+    /// </summary>
+    public sealed record Unblock(IReadOnlyList<Protocol.Metapb.Region> Regions);
+
+    /// <param name="ByRegion">The oldest lock that will commit something.</param>
+    public sealed record Blockers(IReadOnlyDictionary<ulong, LockRecord> ByRegion);
+
     private sealed class Poll
     {
         public static readonly Poll Instance = new();
@@ -82,11 +90,17 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         switch (message)
         {
             case Poll when !_isCleaning && _services.HasTransactions:
-                if (Find() is { Count: > 0 } abandoned)
+                Clean(Find());
+                break;
+            case Unblock unblock:
+                var blockers = new Dictionary<ulong, LockRecord>();
+                try
                 {
-                    _isCleaning = true;
-                    CleanAsync(abandoned)
-                        .PipeTo(Self, success: n => new Cleaned(n, null), failure: e => new Cleaned(0, e.GetBaseException()));
+                    Clean(FindIn(unblock.Regions, blockers));
+                }
+                finally
+                {
+                    Sender.Tell(new Blockers(blockers));
                 }
 
                 break;
@@ -111,7 +125,8 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                     break;
                 }
 
-                _log.LocksResolved(cleaned.Locks);
+                if (cleaned.Locks > 0)
+                    _log.LocksResolved(cleaned.Locks);
                 _services.Counters.Locks.Expired.Add(cleaned.Locks);
                 if (!_next.IsEmpty)
                     Self.Tell(Poll.Instance);
@@ -132,11 +147,46 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         var found = reader.ReadLocks(_next, ByteString.Empty)
-            .Where(l => TimestampLayout.Physical((long)l.Lock.StartTs) + (long)l.Lock.TtlMs < now)
+            .Where(l => ExpiryOf(l.Lock) < now)
             .Where(l => led.Exists(r => KeyRanges.Contains(r, l.Key)))
             .Take(MaxLocks).ToList();
         _next = found.Count == MaxLocks ? found[^1].Key : ByteString.Empty;
         return [.. found.Select(l => l.Lock.ToLockInfo(l.Key.Span))];
+    }
+
+    /// <summary>Returns the expired locks that hold the safe timestamps of regions back, and notes each region's oldest lock.</summary>
+    private List<LockInfo> FindIn(IReadOnlyList<Protocol.Metapb.Region> regions, Dictionary<ulong, LockRecord> oldest)
+    {
+        var (expired, now) = (new List<LockInfo>(), _services.PdTime.Milliseconds);
+        using var snapshot = _services.Engines.Data.NewSnapshot();
+        using var reader = new MvccReader(snapshot);
+        // The locks of one large transaction that is alive must not hide the others.
+        var counts = new Dictionary<ulong, int>();
+        foreach (var region in _services.HasTransactions ? regions : [])
+        {
+            foreach (var (key, found) in reader.ReadLocks(region.StartKey, region.EndKey))
+            {
+                if (found.Kind is not (LockKind.Put or LockKind.Delete))
+                    continue;
+                if (!oldest.TryGetValue(region.Id, out var known) || found.StartTs < known.StartTs)
+                    oldest[region.Id] = found;
+                if (ExpiryOf(found) < now && expired.Count < MaxLocks
+                    && (counts[found.StartTs] = counts.GetValueOrDefault(found.StartTs) + 1) <= MaxLocks / 2)
+                    expired.Add(found.ToLockInfo(key.Span));
+            }
+        }
+
+        return expired;
+    }
+
+    private static long ExpiryOf(LockRecord found) => TimestampLayout.Physical((long)found.StartTs) + (long)found.TtlMs;
+
+    private void Clean(List<LockInfo> abandoned)
+    {
+        if (_isCleaning || abandoned.Count == 0)
+            return;
+        _isCleaning = true;
+        CleanAsync(abandoned).PipeTo(Self, success: n => new Cleaned(n, null), failure: e => new Cleaned(0, e.GetBaseException()));
     }
 
     private async Task<int> CleanAsync(List<LockInfo> abandoned)
@@ -146,7 +196,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         if (issued.Header.Error is { } error)
             throw new RegionCallException($"PD did not issue a timestamp: {error.Message}");
         var now = TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);
-        await new OldLocks(_regions, _services.ApiVersion).ResolveAsync(abandoned, (ulong)now);
-        return abandoned.Count;
+        var alive = await new OldLocks(_regions, _services.ApiVersion).ResolveAsync(abandoned, (ulong)now);
+        return abandoned.Count(found => found.LockVersion != alive?.LockVersion);
     }
 }

@@ -75,6 +75,9 @@ internal sealed class NodeState(
         set => _gateway = value;
     }
 
+    /// <summary>The <see cref="FeedServer"/>; null while it isn't running.</summary>
+    public IActorRef? Feeds { get; set; }
+
     /// <summary>Null until the store serves, and after it has been removed.</summary>
     public StoreServices? Services
     {

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Regions;
+using TiKvActors.Feeds;
 using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -83,7 +84,10 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    protected override SupervisorStrategy SupervisorStrategy() => new OneForOneStrategy(_ => Directive.Stop);
+    protected override SupervisorStrategy SupervisorStrategy() => new ChildStrategy(IsRestartable);
+
+    /// <summary>Returns whether a child can begin afresh after a failure. All others are stopped.</summary>
+    protected virtual bool IsRestartable(IActorRef child) => false;
 
     protected override void PreStart()
     {
@@ -138,8 +142,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             engines.Data, clock, _settings.Snapshot, clusterId, storeId, to => _settings.Link.Compresses && topology.IsRemote(to));
         _hashes = new ReplicaHashes(engines.Data, mode, clock);
         var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
+        var changes = new ChangeTap(engines.Data, _settings.Feeds.MemoryBytes);
         var appliers = Enumerable.Range(1, _settings.Store.Appliers).Select(i => new ApplierInbox(inbox => Context.ActorOf(
-            Applier.Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher).WithDispatcher("tikv.dispatchers.apply"),
+            Applier.Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher, changes).WithDispatcher("tikv.dispatchers.apply"),
             $"applier-{i}")));
         counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
@@ -161,6 +166,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Ticks = new StoreTicks(_settings.Store.TickInterval),
             Queues = queues,
             Appliers = [.. appliers],
+            Changes = changes,
             Readers = new ReaderPool(
                 Pool("point-reader", _settings.Store.PointReaders, reader.WithDispatcher("tikv.dispatchers.point-read")),
                 Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))),
@@ -505,5 +511,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         _services.Router.NoteFailure(start.RegionId);
         Timers.StartSingleTimer($"restart-{start.RegionId}", new RestartPeer(start), backoff);
+    }
+
+    private sealed class ChildStrategy(Func<IActorRef, bool> isRestartable) : OneForOneStrategy(_ => Directive.Stop)
+    {
+        protected override Directive Handle(IActorRef child, Exception exception) =>
+            isRestartable(child) && exception is not ActorInitializationException ? Directive.Restart : Directive.Stop;
     }
 }

@@ -376,7 +376,7 @@ internal sealed partial class Store
         _node.StoreAcceptance = Acceptance.Refused(message);
         Become(Removed);
         Timers.CancelAll();
-        _node.Services = null;
+        (_node.Services, _node.Feeds) = (null, null);
         foreach (var child in Context.GetChildren())
             Context.Stop(child);
         _node.ReportRemoval(message);

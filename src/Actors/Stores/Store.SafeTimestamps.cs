@@ -14,7 +14,9 @@ internal sealed partial class Store
         public static readonly NextRound Instance = new();
     }
 
+    private readonly HashSet<ulong> _watchedRegions = [];
     private SafeTimestamps _safeTimestamps = null!;
+    private bool _isRoundForAll;
 
     private void BeginRounds()
     {
@@ -33,13 +35,21 @@ internal sealed partial class Store
         switch (message)
         {
             case NextRound:
-                if (_safeTimestamps.Tick(_services.Clock.Now))
+                _isRoundForAll = _safeTimestamps.Tick(_services.Clock.Now);
+                if (_isRoundForAll)
                     _pd.Tell(new TsoRequest { Header = PdHeader(), Count = 1 }, Self);
+                return true;
+            case FeedServer.RoundWanted wanted:
+                _watchedRegions.UnionWith(wanted.RegionIds);
+                _pd.Tell(new TsoRequest { Header = PdHeader(), Count = 1 }, Self);
                 return true;
             case TsoResponse when !IsFromPd:
                 return true;
             case TsoResponse { Header.Error: null } issued:
-                _safeTimestamps.Begin((ulong)TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical));
+                var timestamp = (ulong)TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);
+                _safeTimestamps.Begin(timestamp, _isRoundForAll ? null : _watchedRegions);
+                _isRoundForAll = false;
+                _watchedRegions.Clear();
                 return true;
             case TsoResponse:
                 return true;

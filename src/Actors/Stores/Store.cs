@@ -33,6 +33,8 @@ internal sealed partial class Store : PeerSupervisor
     public static Props Props(TikvSettings settings, NodeState node, string address, ClientAddresses clients) =>
         Akka.Actor.Props.Create(() => new Store(settings, node, address, clients)).WithDispatcher("tikv.dispatchers.store");
 
+    protected override bool IsRestartable(IActorRef child) => child.Equals(_node.Feeds) || child.Equals(_lockCleaner);
+
     protected override void PreStart()
     {
         base.PreStart();
@@ -46,7 +48,7 @@ internal sealed partial class Store : PeerSupervisor
 
     protected override void PostStop()
     {
-        _node.Services = null;
+        (_node.Services, _node.Feeds) = (null, null);
         base.PostStop();
     }
 
@@ -91,6 +93,7 @@ internal sealed partial class Store : PeerSupervisor
         _node.Services = _services;
         _collector = Context.ActorOf(GarbageCollector.Props(_services, _node.SafePoints, _settings.Collector), "garbage");
         _lockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.Collector.LockCheckInterval), "locks");
+        _node.Feeds = Context.ActorOf(FeedServer.Props(_services, _lockCleaner), "feeds");
         StartTicks();
         BeginRegistration();
         _node.Engines.Data.Damaged.PipeTo(Self, success: _ => Heartbeat.Instance);

@@ -4,6 +4,7 @@ using TiKvActors.Backup.Format;
 using TiKvActors.Client;
 using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
+using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -23,7 +24,7 @@ internal sealed class BulkClient
 
     private readonly TikvClient _client;
 
-    private BulkClient(TikvClient client) => _client = client;
+    public BulkClient(TikvClient client) => _client = client;
 
     public ClusterConnection Connection => _client.Cluster;
 
@@ -53,6 +54,9 @@ internal sealed class BulkClient
 
     public Task<ulong> TimestampAsync(CancellationToken cancellation) =>
         Connection.Timestamps.GetAsync(1, Start("getting a timestamp", cancellation));
+
+    public IAsyncEnumerable<WatchUpdate> WatchAsync(WatchedKeys keys, WatchOptions options, CancellationToken cancellation) =>
+        new Watcher(Connection, _client.Transactions, () => keys, options).RunAsync(cancellation);
 
     public Task<T> AskPdAsync<T>(string what, Func<IPdRequest> build, CancellationToken cancellation)
         where T : class, IPdResponse => Connection.Pd.AskAsync<T>(Start(what, cancellation), build);

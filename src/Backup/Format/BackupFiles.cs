@@ -5,14 +5,13 @@ using System.Text;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using TiKvActors.Backup.Locations;
-using TiKvActors.Client;
 using TiKvActors.Protocol.Rows;
 using ZstdSharp;
 
 namespace TiKvActors.Backup.Format;
 
 /// <summary>Reads and writes the files of one backup (docs/internals/backup.md). Thread-safe.</summary>
-internal sealed partial class BackupFiles(IBackupStorage storage, string name, BackupKey? key)
+internal sealed partial class BackupFiles(IBackupStorage storage, string name, BackupKey? key) : IRowFiles
 {
     /// <summary>A data file ends with the page of rows that makes it this large, before compression.</summary>
     public const int FileBytes = 8 << 20;
@@ -28,8 +27,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     private readonly ConcurrentQueue<string> _written = [];
 
-    public string Name { get; } = IsName(name) ? name : throw new InvalidRequestException(
-        $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first");
+    public string Name => name;
 
     public static bool IsName(string name) => BackupName().IsMatch(name);
 
@@ -37,7 +35,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     /// <summary>Reads the manifest or, if there is none, the progress of the unfinished backup.</summary>
     /// <returns>Null if there is neither.</returns>
-    /// <inheritdoc cref="ManifestCodec.Decode(byte[], string, BackupKey)" path="/exception"/>
+    /// <inheritdoc cref="ManifestCodec.Decode(byte[], string, BackupKey, string)" path="/exception"/>
     public async Task<Manifest?> FindManifestAsync(CancellationToken cancellation)
     {
         // A backup that ends meanwhile writes its manifest, and then deletes its progress.
@@ -134,12 +132,17 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     }
 
     /// <param name="sum">The sum that the stores have computed. A restore compares it with the rows.</param>
-    public async Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
+    public Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
+    {
+        var file = $"{Guid.NewGuid():N}.rows";
+        _written.Enqueue(file);
+        return WriteRowsAsync(file, rows, sum, cancellation);
+    }
+
+    public async Task<DataFile> WriteRowsAsync(string file, ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
     {
         // In a node, the caller may be on a socket's I/O thread, which compressing a file would block for too long.
         await Task.Yield();
-        var file = $"{Guid.NewGuid():N}.rows";
-        _written.Enqueue(file);
         var buffer = ArrayPool<byte>.Shared.Rent(Compressor.GetCompressBound(rows.Length));
         ReadOnlyMemory<byte> stored;
         using (var compressor = new Compressor(level: 1))
@@ -152,8 +155,6 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         return new DataFile(file, stored.Length, hash, sum);
     }
 
-    /// <summary>Returns the packed rows of a file.</summary>
-    /// <exception cref="BackupUnreadableException">The file is missing or damaged.</exception>
     public async Task<ReadOnlyMemory<byte>> ReadRowsAsync(DataFile file, CancellationToken cancellation)
     {
         var stored = await storage.ReadAsync(PathOf(file.Name), cancellation)
@@ -176,8 +177,6 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         }
     }
 
-    /// <summary>Reads files, and so checks them.</summary>
-    /// <inheritdoc cref="ReadRowsAsync" path="/exception"/>
     public Task VerifyAsync(IReadOnlyList<DataFile> files, IProgress<TransferProgress>? progress, CancellationToken cancellation)
     {
         var meter = new TransferMeter(progress, "check files", files.Sum(file => file.Rows.Bytes));

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Google.Protobuf;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
@@ -25,6 +26,10 @@ internal sealed record Content(
 
     /// <summary>Whether the cluster's default placement rule was removed.</summary>
     public bool LacksDefaultRule { get; init; }
+
+    /// <summary>The data files of a log's segment, whose sections have no parts. Null in a full backup.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<DataFile>? LogFiles { get; init; }
 
     public IEnumerable<DataFile> AllFiles() => Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
 }

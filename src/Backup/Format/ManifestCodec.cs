@@ -14,6 +14,7 @@ internal static class ManifestCodec
     private const string FormatName = "tikv-actors-backup";
     private const int Version = 1;
     private const string FullType = "full";
+    public const string LogType = "log";
 
     private static readonly JsonSerializerOptions _json = new()
     {
@@ -31,7 +32,9 @@ internal static class ManifestCodec
         },
     };
 
-    public static byte[] Encode(Summary summary, Content content, BackupKey? key)
+    public static bool AreEqual(Content a, Content b) => JsonSerializer.Serialize(a, _json) == JsonSerializer.Serialize(b, _json);
+
+    public static byte[] Encode(Summary summary, Content content, BackupKey? key, string type = FullType)
     {
         var summaryJson = JsonSerializer.SerializeToUtf8Bytes(summary, _json);
         var contentJson = JsonSerializer.SerializeToUtf8Bytes(content, _json);
@@ -43,7 +46,7 @@ internal static class ManifestCodec
             json.WriteStartObject();
             json.WriteString("format", FormatName);
             json.WriteNumber("version", Version);
-            json.WriteString("type", FullType);
+            json.WriteString("type", type);
             json.WritePropertyName("summary");
             json.WriteRawValue(summaryJson, skipInputValidation: true);
             json.WritePropertyName("content");
@@ -58,12 +61,12 @@ internal static class ManifestCodec
     /// <param name="name">The name of the file, for messages.</param>
     /// <exception cref="BackupUnreadableException">The file is damaged, or of a newer format.</exception>
     /// <exception cref="BackupException">The key is wrong.</exception>
-    public static Manifest Decode(byte[] file, string name, BackupKey? key)
+    public static Manifest Decode(byte[] file, string name, BackupKey? key, string type = FullType)
     {
         try
         {
             using var document = JsonDocument.Parse(file);
-            return Decode(document.RootElement, name, key);
+            return Decode(document.RootElement, name, key, type);
         }
         catch (CryptographicException e)
         {
@@ -76,15 +79,15 @@ internal static class ManifestCodec
         }
     }
 
-    private static Manifest Decode(JsonElement root, string name, BackupKey? key)
+    private static Manifest Decode(JsonElement root, string name, BackupKey? key, string expectedType)
     {
         if (root.GetProperty("format").GetString() != FormatName)
             throw new JsonException("unknown format");
         var (version, type) = (root.GetProperty("version").GetInt32(), root.GetProperty("type").GetString());
-        if ((version, type) is not (Version, FullType))
+        if ((version, type) != (Version, expectedType))
         {
             throw new BackupUnreadableException(
-                $"{name} describes a {type} backup of format version {version}, but this program reads only {FullType} backups "
+                $"{name} describes a {type} backup of format version {version}, but this program reads only {expectedType} backups "
                     + $"of version {Version}: use a newer program");
         }
 

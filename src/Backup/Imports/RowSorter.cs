@@ -30,14 +30,7 @@ internal sealed class RowSorter : IDisposable
     public RowSorter(string folder, int runBytes = 60 << 20)
     {
         _runBytes = runBytes;
-        var path = Path.Combine(folder, $"tikv-sort-{Guid.NewGuid():N}");
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.Delete };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        options.BufferSize = 0;
-        _file = new FileStream(path, options);
-        // The file lives on while it is open, and is gone even if the process is killed.
-        File.Delete(path);
+        _file = TemporaryFile.Create(folder);
     }
 
     /// <summary>The smallest and the greatest key in the runs; null before the first run.</summary>

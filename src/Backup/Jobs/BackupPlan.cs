@@ -45,6 +45,14 @@ internal static class BackupPlan
             });
     }
 
+    /// <summary>Returns whether a backup of one scope has all transactional keys of another scope, which is no range.</summary>
+    public static bool Covers(string scope, string other)
+    {
+        return Owner(scope) == "the cluster" || Owner(scope) == Owner(other);
+
+        static string Owner(string scope) => scope.Replace("transactional keys of ", "", StringComparison.Ordinal);
+    }
+
     public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;
 
     private static IEnumerable<RowRange> RangesOf(BulkClient cluster, SavedKeyspace keyspace, BackupOptions options) =>

@@ -16,7 +16,7 @@ namespace TiKvActors.Backup.Jobs;
 internal sealed class RestoreJob
 {
     private readonly BulkClient _cluster;
-    private readonly BackupFiles _files;
+    private readonly IRowFiles _files;
     private readonly RestoreOptions _options;
     private readonly Manifest _manifest;
     private readonly Content _content;
@@ -25,7 +25,7 @@ internal sealed class RestoreJob
     /// <summary>The ids of the cluster's keyspaces, by name.</summary>
     private readonly Dictionary<string, uint> _keyspaces = [];
 
-    private RestoreJob(BulkClient cluster, BackupFiles files, RestoreOptions options, Manifest manifest, Content content)
+    private RestoreJob(BulkClient cluster, IRowFiles files, RestoreOptions options, Manifest manifest, Content content)
     {
         (_cluster, _files, _options, _manifest, _content) = (cluster, files, options, manifest, content);
         if ((APIVersion)manifest.Summary.ApiMode != cluster.ApiVersion)
@@ -49,9 +49,9 @@ internal sealed class RestoreJob
     }
 
     public static async Task<RestoreJob> OpenAsync(
-        BulkClient cluster, BackupFiles files, RestoreOptions options, CancellationToken cancellation)
+        BulkClient cluster, IRowFiles files, Manifest manifest, RestoreOptions options, CancellationToken cancellation)
     {
-        var (manifest, content) = await files.ReadCompleteAsync(cancellation);
+        var content = manifest.Content!;
         var job = new RestoreJob(cluster, files, options, manifest, content);
         foreach (var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.ListKeyspacesAsync(cancellation))
             job._keyspaces.Add(keyspace.Name, keyspace.Id);

@@ -57,6 +57,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public ICallerQueue Callers => _transport.Callers;
 
+    public FeedConnections Feeds => _transport.Feeds;
+
     private ClusterParts Cluster => _parts
         ?? throw new InvalidOperationException("this client has not connected yet: create it with TikvClient.ConnectAsync");
 

@@ -31,6 +31,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// <summary>The id of the cluster; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
     public ulong ClusterId { get; private set; }
 
+    /// <summary>Whether the cluster is one of TiKV itself. Known once the client has connected.</summary>
+    public bool IsTikv { get; private set; }
+
     /// <summary>Asks for the cluster's id and API mode.</summary>
     /// <exception cref="ConnectionFailedException">
     /// No endpoint answered before the call's deadline, or all endpoints refuse connections.
@@ -54,6 +57,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 if (answer.Response is { Header.Error: null } identity)
                 {
                     ClusterId = identity.Header.ClusterId;
+                    IsTikv = answer.Status is not null;
                     // For TiKV's PD, the current endpoint is already set to the leader.
                     if (answer.Status is null)
                         _current = ListedAddressOf(identity.LeaderUrl) ?? address;

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
@@ -16,7 +17,7 @@ namespace TiKvActors.Client.Transport;
 /// </param>
 internal sealed record UnaryRequest(IMessage Message, Delivery Delivery);
 
-/// <summary>The gRPC methods of all requests that are sent as unary calls, and the two streams.</summary>
+/// <summary>The gRPC methods of all requests that are sent as unary calls, and the streams.</summary>
 internal static class GrpcMethods
 {
     private static readonly FrozenDictionary<Type, Method<UnaryRequest, IMessage>> _unary = UnaryMethods();
@@ -26,6 +27,9 @@ internal static class GrpcMethods
 
     public static Method<TsoRequest, TsoResponse> Tso { get; } =
         Stream(PdpbReflection.Descriptor.Services[0], "Tso", TsoRequest.Parser, TsoResponse.Parser);
+
+    public static Method<ChangeDataRequest, ChangeDataEvent> EventFeed =>
+        field ??= Stream(CdcpbReflection.Descriptor.Services[0], "EventFeed", ChangeDataRequest.Parser, ChangeDataEvent.Parser);
 
     /// <summary>
     /// gRPC's own health service. The content of the messages does not matter: any answer shows that the server is running.

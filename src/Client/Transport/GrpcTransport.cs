@@ -20,6 +20,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
     public ICallerQueue Callers { get; } = new CallerQueue();
 
+    public FeedConnections Feeds => field ?? LazyInitializer.EnsureInitialized(ref field, () => new(_connector, options.SilenceTimeout));
+
     public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
     {
         if (_isClosed)
@@ -49,6 +51,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     public async ValueTask DisposeAsync()
     {
         _isClosed = true;
+        Feeds.Dispose();
         foreach (var pd in _pds.Values)
             pd.Value.Connection.Dispose();
         await Task.WhenAll(_stores.Values.Select(store => store.DisposeAsync().AsTask())).ConfigureAwait(false);

@@ -9,6 +9,9 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// <summary>The queue through which answered callers resume.</summary>
     ICallerQueue Callers { get; }
 
+    /// <summary>The streams of watches.</summary>
+    FeedConnections Feeds { get; }
+
     /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>
     /// <param name="address">HOST:PORT of a node's PD port.</param>
     /// <param name="delivery">Shows, after an exception, whether the node may have received the request.</param>

@@ -99,6 +99,15 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ListBackupSchedulesResponse> ListBackupSchedules(ListBackupSchedulesRequest request, ServerCallContext context) =>
         actors.AskPdAsync<ListBackupSchedulesResponse>(request, context);
 
+    public override Task<FeedResponse> CreateFeed(CreateFeedRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<FeedResponse>(request, context);
+
+    public override Task<FeedResponse> ChangeFeed(ChangeFeedRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<FeedResponse>(request, context);
+
+    public override Task<ListFeedsResponse> ListFeeds(ListFeedsRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ListFeedsResponse>(request, context);
+
     public override Task<StoreStatistics> GetStoreStatistics(StoreStatisticsRequest request, ServerCallContext context) =>
         AskStoreAsync<StoreStatistics>(request.StoreId, "store", request, context);
 

@@ -30,7 +30,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     /// <param name="CheckedAt">When PD was asked for <paramref name="Regions"/>, as a timestamp of the clock.</param>
     private sealed record PdAnswer(
         GetClusterIdentityResponse Identity, GetStoreStatusResponse Status, CheckRegionsResponse Regions, long CheckedAt,
-        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports);
+        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports, ListFeedsResponse Feeds);
 
     /// <summary>Returns what has answered within 1.5 s. The report says what is missing.</summary>
     public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
@@ -65,7 +65,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         {
             (report.Identity, report.Replication, report.Regions) = (pd.Identity, pd.Status.Replication, pd.Regions.Clone());
             report.Regions.VoterSets.Clear();
-            (report.BackupSchedules, report.Imports) = (pd.Schedules, pd.Imports);
+            (report.BackupSchedules, report.Imports, report.Feeds) = (pd.Schedules, pd.Imports, pd.Feeds);
             report.Stores.AddRange(WithoutTombstones(pd));
         }
 
@@ -129,10 +129,12 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var askingStatus = AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest(), clusterId);
         var askingSchedules = AskAsync<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest(), clusterId);
         var askingImports = AskAsync<ListImportsResponse>(new ListImportsRequest(), clusterId);
+        var askingFeeds = AskAsync<ListFeedsResponse>(new ListFeedsRequest(), clusterId);
         var regions = recent?.Regions
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId).ConfigureAwait(false);
         var status = await askingStatus.ConfigureAwait(false);
         var (schedules, imports) = (await askingSchedules.ConfigureAwait(false), await askingImports.ConfigureAwait(false));
+        var feeds = await askingFeeds.ConfigureAwait(false);
         if (status is not { Header.Error: null })
             return Failed(status);
         if (regions is not { Header.Error: null })
@@ -141,7 +143,9 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             return Failed(schedules);
         if (imports is not { Header.Error: null })
             return Failed(imports);
-        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began, schedules, imports), "");
+        if (feeds is not { Header.Error: null })
+            return Failed(feeds);
+        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began, schedules, imports, feeds), "");
 
         Task<T?> AskAsync<T>(IPdRequest request, ulong clusterId)
             where T : class

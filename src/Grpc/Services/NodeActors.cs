@@ -27,14 +27,11 @@ internal sealed class NodeActors(Func<ActorSystem> system)
 
     /// <summary><c>/user/tikv/kv</c>.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
-    public IActorRef Kv
-    {
-        get
-        {
-            ThrowIfClosed();
-            return Node.Gateway ?? throw RpcErrors.Unavailable("the store does not serve requests at the moment");
-        }
-    }
+    public IActorRef Kv => OfStore(Node.Gateway);
+
+    /// <summary><c>/user/tikv/store/feeds</c>.</summary>
+    /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
+    public IActorRef Feeds => OfStore(Node.Feeds);
 
     /// <summary>An actor of this node, <c>/user/tikv/{name}</c>.</summary>
     public ICanTell Local(string name) => System.ActorSelection($"/user/tikv/{name}");
@@ -75,6 +72,12 @@ internal sealed class NodeActors(Func<ActorSystem> system)
         {
             throw RpcErrors.Of(StatusCode.DeadlineExceeded, e.Message);
         }
+    }
+
+    private IActorRef OfStore(IActorRef? actor)
+    {
+        ThrowIfClosed();
+        return actor ?? throw RpcErrors.Unavailable("the store does not serve requests at the moment");
     }
 
     private void ThrowIfClosed()

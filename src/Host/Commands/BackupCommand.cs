@@ -18,6 +18,7 @@ internal sealed class BackupCommand
         new Command("backup", "Back up a cluster to a folder or to S3, and manage backups\n\nExample: ./tkv backup create ./backups")
         {
             Create(), List(), Show(), Verify(), Compare(), Delete(), BackupScheduleCommand.Create(_common),
+            new FeedCommand(_common).CreateLog(),
         });
 
     public Command CreateRestore()
@@ -28,9 +29,10 @@ internal sealed class BackupCommand
             "Restore a backup into empty keyspaces or ranges\n\n"
                 + "Missing keyspaces are created. The ranges refuse requests until all keys are written and verified. "
                 + "After an interruption, the same command resumes; './tkv ctl import abort' undoes it.\n\n"
-                + "Example: ./tkv restore ./backups --keyspace shop --into shop-copy")
+                + "Example: ./tkv restore ./backups --keyspace shop --into shop-copy\n"
+                + "Example: ./tkv restore ./backups --keyspace shop --into shop-copy --to 2026-12-28T09:29:59Z")
         {
-            _flags.Location, _flags.Name, _flags.Keyspace, _flags.Into, _flags.Only, settings, _flags.Rate,
+            _flags.Location, _flags.Name, _flags.To, _flags.TempDir, _flags.Keyspace, _flags.Into, _flags.Only, settings, _flags.Rate,
             _flags.KeyFile, _flags.KeyVariable,
         };
         return WithAction(WithCommonOptions(command), async (parsed, location, display, cancellation) =>
@@ -38,6 +40,11 @@ internal sealed class BackupCommand
             var options = _flags.ReadRestoreOptions(parsed, display) with { WithSettings = parsed.GetValue(settings) };
             await using var client = await _common.ConnectAsync(parsed, cancellation);
             var watch = Stopwatch.StartNew();
+            options = options with { ToTimestamp = await _flags.ReadTimestampAsync(parsed, client, cancellation) };
+            if (options.ToTimestamp is null && options.Name is null && options.Kinds != KeyKinds.Raw
+                && await location.ListLogsAsync(cancellation) is [_, ..])
+                throw new CommandException(
+                    ExitCode.BadUsage, $"{location} has a log: give --to TIME, --to latest, or the name of a full backup");
             var (backup, sections) = await client.Backups.RestoreAsync(location, options, cancellation);
             display.Notice(
                 $"restored and verified {BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}");
@@ -88,29 +95,49 @@ internal sealed class BackupCommand
         new Command("list", "List the backups in a location, oldest first\n\nExample: ./tkv backup list ./backups") { _flags.Location },
         async (parsed, location, display, cancellation) =>
         {
-            if (await location.ListAsync(cancellation) is { Count: > 0 } backups)
+            var (backups, logs) = (await location.ListAsync(cancellation), await location.ListLogsAsync(cancellation));
+            if (backups.Count > 0)
                 Printer(parsed).List(backups);
-            else
+            else if (logs.Count == 0)
                 display.Notice($"{location} has no backups. A location is the folder above the backups' own folders");
+            Printer(parsed).Logs(logs);
         });
 
     private Command Show() => WithAction(
-        new Command("show", "Describe a backup, with its keyspaces and checksums\n\nExample: ./tkv backup show ./backups")
+        new Command(
+            "show", "Describe a backup, with its checksums, and the times that logs can restore\n\nExample: ./tkv backup show ./backups")
         {
             _flags.Location, _flags.Name, _flags.KeyFile, _flags.KeyVariable,
         },
         async (parsed, location, _, cancellation) =>
-            Printer(parsed).Show(await location.GetAsync(parsed.GetValue(_flags.Name), _flags.ReadKey(parsed), cancellation)));
+        {
+            var (name, logs) = await ChooseAsync(parsed, location, cancellation);
+            if (name is not null)
+                Printer(parsed).Show(await location.GetAsync(name, _flags.ReadKey(parsed), cancellation));
+            Printer(parsed).Logs(logs);
+        });
 
     private Command Verify() => WithAction(
-        new Command("verify", "Read and check every file of a backup; needs no cluster\n\nExample: ./tkv backup verify ./backups")
+        new Command(
+            "verify", "Read and check every file of a backup and of the logs; needs no cluster\n\nExample: ./tkv backup verify ./backups")
         {
             _flags.Location, _flags.Name, _flags.KeyFile, _flags.KeyVariable,
         },
         async (parsed, location, display, cancellation) =>
         {
+            var (name, logs) = await ChooseAsync(parsed, location, cancellation);
+            foreach (var log in logs)
+            {
+                await location.VerifyLogAsync(log.Name, _flags.ReadKey(parsed), display, cancellation);
+                if (log.Windows.Count == 0)
+                    throw new CommandException(ExitCode.Failed, $"log {log.Name} can restore nothing, because it lacks a full backup");
+                display.Notice($"log {log.Name} is intact for {string.Join(", and ", log.Windows)}");
+            }
+
+            if (name is null)
+                return;
             var watch = Stopwatch.StartNew();
-            var backup = await location.VerifyAsync(parsed.GetValue(_flags.Name), _flags.ReadKey(parsed), display, cancellation);
+            var backup = await location.VerifyAsync(name, _flags.ReadKey(parsed), display, cancellation);
             display.Notice($"backup {backup.Name} is intact: checked {BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}");
             Printer(parsed).Sections(backup, backup.Sections);
         });
@@ -120,12 +147,14 @@ internal sealed class BackupCommand
             "compare",
             "Compare the checksums of a backup and of the cluster; exit status 1 if they differ\n\nExample: ./tkv backup compare ./backups")
         {
-            _flags.Location, _flags.Name, _flags.Keyspace, _flags.Into, _flags.Only, _flags.Rate, _flags.KeyFile, _flags.KeyVariable,
+            _flags.Location, _flags.Name, _flags.To, _flags.TempDir, _flags.Keyspace, _flags.Into, _flags.Only, _flags.Rate, _flags.KeyFile,
+            _flags.KeyVariable,
         },
         async (parsed, location, display, cancellation) =>
         {
             var options = _flags.ReadRestoreOptions(parsed, display);
             await using var client = await _common.ConnectAsync(parsed, cancellation);
+            options = options with { ToTimestamp = await _flags.ReadTimestampAsync(parsed, client, cancellation) };
             var comparisons = await client.Backups.CompareAsync(location, options, cancellation);
             display.Dispose();
             Printer(parsed).Comparisons(comparisons);
@@ -137,11 +166,25 @@ internal sealed class BackupCommand
     {
         var name = new Argument<string>("NAME") { Description = "Name of the backup" };
         return WithAction(
-            new Command("delete", "Delete a backup\n\nExample: ./tkv backup delete ./backups before-upgrade") { _flags.Location, name },
+            new Command("delete", "Delete a backup, or the log of a removed feed\n\nExample: ./tkv backup delete ./backups before-upgrade")
+                { _flags.Location, name },
             async (parsed, location, display, cancellation) => display.Notice(
                 await location.DeleteAsync(parsed.GetRequiredValue(name), cancellation)
                     ? $"deleted backup {parsed.GetValue(name)}"
                     : throw new CommandException(ExitCode.NotFound, $"{location} has no backup {parsed.GetValue(name)}")));
+    }
+
+    /// <summary>Returns the backup or the log that is named, or else the newest backup and all logs.</summary>
+    private async Task<(string? Backup, IReadOnlyList<BackupLogInfo> Logs)> ChooseAsync(
+        ParseResult parsed, BackupLocation location, CancellationToken cancellation)
+    {
+        var logs = await location.ListLogsAsync(cancellation);
+        if (parsed.GetValue(_flags.Name) is { } name)
+            return logs.FirstOrDefault(log => log.Name == name) is { } named ? (null, [named]) : (name, []);
+        var newest = logs.Count == 0
+            ? await location.GetAsync(cancellationToken: cancellation)
+            : (await location.ListAsync(cancellation)).LastOrDefault(backup => backup.State == BackupState.Complete);
+        return (newest?.Name, logs);
     }
 
     private BackupPrinter Printer(ParseResult parsed) => new(_common.Output(parsed), key => _keys.Format(parsed, key.Span));

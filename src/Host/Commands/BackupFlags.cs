@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using TiKvActors.Backup;
+using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -50,6 +51,24 @@ internal sealed partial class BackupFlags
     public Option<string?> Only { get; } =
         new Option<string?>("--only") { Description = "Only raw keys, or only transactional keys" }.AcceptOnlyFromAmong("raw", "txn");
 
+    public Option<string?> To { get; } = new("--to")
+    {
+        Description = $"Take the transactional keys of this time from a log: 'latest', {PastTimes.Forms}",
+        HelpName = "TIME",
+    };
+
+    public Option<string?> TempDir { get; } =
+        new("--temp-dir") { Description = "Folder in which --to sorts the log (default: the system's)", HelpName = "DIR" };
+
+    /// <summary>Reads <see cref="To"/>. The log may be from a cluster whose clock is ahead.</summary>
+    public async Task<ulong?> ReadTimestampAsync(ParseResult parsed, TikvClient client, CancellationToken cancellation) =>
+        parsed.GetValue(To) switch
+        {
+            null => null,
+            "latest" => ulong.MaxValue,
+            var text => Math.Min(long.MaxValue, PastTimes.Parse(To.Name, text, await client.Admin.GetTimestampAsync(cancellation))),
+        };
+
     public BackupLocation OpenLocation(ParseResult parsed) => BackupLocation.Open(parsed.GetRequiredValue(Location));
 
     public BackupKey? ReadKey(ParseResult parsed) => (parsed.GetValue(KeyFile), parsed.GetValue(KeyVariable)) switch
@@ -77,6 +96,7 @@ internal sealed partial class BackupFlags
         Name = parsed.GetValue(Name),
         Keyspace = parsed.GetValue(Keyspace),
         IntoKeyspace = parsed.GetValue(Into),
+        TemporaryFolder = parsed.GetValue(TempDir),
         Kinds = ReadKinds(parsed),
         Key = ReadKey(parsed),
         BytesPerSecond = ReadRate(parsed),

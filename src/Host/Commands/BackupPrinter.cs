@@ -49,6 +49,27 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         Sections(backup, backup.Sections);
     }
 
+    public void Logs(IReadOnlyList<BackupLogInfo> logs)
+    {
+        foreach (var log in logs)
+        {
+            if (output.Json)
+            {
+                output.JsonLine(json => Write(json, log));
+            }
+            else
+            {
+                output.Line($"\nlog        {log.Name}, stored in {Sizes.Text(log.StoredBytes)}");
+                output.Line($"of         {log.Scope} (cluster {log.ClusterId})");
+                foreach (var window in log.Windows.Select(window => $"{window}").DefaultIfEmpty("nothing: the log lacks a full backup"))
+                    output.Line($"restorable {window}");
+            }
+
+            foreach (var problem in log.Problems)
+                output.Alert(problem);
+        }
+    }
+
     public void Sections(BackupInfo backup, IReadOnlyList<BackupSection>? sections)
     {
         if (output.Json)
@@ -131,6 +152,27 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         json.WriteNumber("keys", section.Keys);
         json.WriteNumber("bytes", section.Bytes);
         json.WriteString("checksum", $"{section.Checksum:x16}");
+        json.WriteEndObject();
+    }
+
+    private static void Write(Utf8JsonWriter json, BackupLogInfo log)
+    {
+        json.WriteStartObject();
+        json.WriteString("name", log.Name);
+        json.WriteString("state", "log");
+        json.WriteNumber("clusterId", log.ClusterId);
+        json.WriteString("scope", log.Scope);
+        json.WriteNumber("storedBytes", log.StoredBytes);
+        json.WriteStartArray("windows");
+        foreach (var window in log.Windows)
+        {
+            json.WriteStartObject();
+            json.WriteNumber("from", window.From);
+            json.WriteNumber("to", window.To);
+            json.WriteEndObject();
+        }
+
+        json.WriteEndArray();
         json.WriteEndObject();
     }
 

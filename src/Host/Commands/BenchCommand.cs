@@ -86,6 +86,7 @@ internal static partial class BenchCommand
             ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
             ScriptCommand.Create("bench sites", "Measure latencies and failovers of a cluster over three sites"),
             ScriptCommand.Create("bench etcd", "Compare the speed with that of etcd"),
+            ScriptCommand.Create("bench watch", "Measure watches, beside those of etcd"),
         };
     }
 

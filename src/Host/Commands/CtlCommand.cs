@@ -32,6 +32,7 @@ internal static class CtlCommand
             MvccCommand.Create(_common, _keys),
             FlashbackCommand.Create(_common, _keys),
             ImportCommand.Create(_common),
+            new FeedCommand(_common).CreateFeed(),
             UnsafeCommand.Create(_common, _keys),
         };
         _common.AddTo(command);

@@ -20,15 +20,20 @@ internal static class PastTimes
     public static async Task<ulong> ParseAsync(string option, string text, TikvClient client, CancellationToken cancellation)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);
+        var timestamp = Parse(option, text, now);
+        return timestamp > now ? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: that is in the future") : timestamp;
+    }
+
+    /// <summary>Reads a time that may also be after <paramref name="now"/>.</summary>
+    public static ulong Parse(string option, string text, ulong now)
+    {
         var zoned = text.Replace("Z", "+00:00", StringComparison.Ordinal);
         var timestamp = ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var given) ? given
             : Durations.TryParse(text) is { } age ? At(TimestampLayout.Physical((long)now) - (long)age.TotalMilliseconds)
             : DateTimeOffset.TryParseExact(zoned, _formats, CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
                 ? At(time.ToUnixTimeMilliseconds())
             : 0;
-        return timestamp < MinTimestamp ? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: must be {Forms}")
-            : timestamp > now ? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: that is in the future")
-            : timestamp;
+        return timestamp < MinTimestamp ? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: must be {Forms}") : timestamp;
 
         static ulong At(long milliseconds) =>
             (ulong)TimestampLayout.Compose(Math.Clamp(milliseconds, 0, TimestampLayout.PhysicalCount - 1), 0);

@@ -72,6 +72,7 @@ public static class Tkv
             ServerCommand.Create(),
             RawCommand.Create(),
             TxnCommand.Create(),
+            new WatchCommand().Create(),
             TidbCommand.Create(),
             new BackupCommand().CreateBackup(),
             new BackupCommand().CreateRestore(),

@@ -5,7 +5,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Monitoring.Diagnosis;
 
-/// <summary>Checks that schedules make their backups, and that imports make progress.</summary>
+/// <summary>Checks that schedules make their backups, and that feeds and imports make progress.</summary>
 internal static class BackupChecks
 {
     private const int MaxIdleMinutes = 5;
@@ -13,6 +13,7 @@ internal static class BackupChecks
     public static IEnumerable<Finding?> Run(ClusterReport report) =>
     [
         .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
+        .. report.Feeds?.Feeds.Select(Check) ?? [],
         .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
     ];
 
@@ -40,6 +41,33 @@ internal static class BackupChecks
             { LastGood.Error.Length: > 0 } => Found(
                 Severity.Warning, Checks.Backups, $"backup schedule {name} cannot delete its old backups",
                 "allow the PD nodes to delete in its location. They try again with the next backup").Quoting(schedule.LastGood.Error),
+            _ => null,
+        };
+    }
+
+    private static Finding? Check(FeedStatus feed)
+    {
+        var (name, progress) = (feed.Record.Spec.Name, feed.Record.Progress);
+        var minutes = feed.LagMillis / TimeSpan.MillisecondsPerMinute;
+        var behind = $"{(minutes == 0 ? "less than a minute" : Count((ulong)minutes, "minute"))} behind";
+        return feed.State switch
+        {
+            FeedStatus.Types.State.Paused => Found(
+                minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning, Checks.Backups,
+                $"feed {name} is paused, and its log is {behind}",
+                $"it keeps old versions on the stores' disks, up to its limit. Resume it with FeedApi.ResumeAsync(\"{name}\")"),
+            FeedStatus.Types.State.Failing => Found(
+                Severity.Warning, Checks.Backups, $"feed {name} fails, and its log is {behind}",
+                "PD keeps trying. Remove the cause on all PD nodes").Quoting(progress.Error),
+            _ when minutes > 0 => Found(
+                Severity.Warning, Checks.Backups, $"the log of feed {name} is {behind}", "the changes since then can't be restored yet")
+                .Quoting(progress.WaitingFor.Length > 0 ? $"it waits for {progress.WaitingFor}" : ""),
+            FeedStatus.Types.State.Starting => Found(
+                Severity.Warning, Checks.Backups, $"the end of the log of feed {name} can't be restored yet",
+                "the feed is making a full backup").Quoting(progress.GapReason),
+            _ when progress.GapEnd != 0 => Found(
+                Severity.Note, Checks.Backups, $"the log of feed {name} has a gap, which can't be restored",
+                "the feed has begun again with a full backup").Quoting(progress.GapReason),
             _ => null,
         };
     }

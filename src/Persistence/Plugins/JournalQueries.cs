@@ -1,12 +1,13 @@
 using System.Runtime.CompilerServices;
 using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
+using TiKvActors.Client.Watches;
 using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>Produces the results of queries, page by page. Thread-safe.</summary>
-/// <param name="refreshInterval">How long a query pauses when it has caught up. Null: it ends there.</param>
+/// <param name="refreshInterval">The shortest time between two looks for new events. Null: a query ends when it has caught up.</param>
 internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, TimeSpan? refreshInterval)
 {
     public IAsyncEnumerable<IEnumerable<string>> PersistenceIds() =>
@@ -28,6 +29,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         string id, long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         from = Math.Max(1, from);
+        using var changes = store.SignalOf(id);
         do
         {
             var last = Math.Min(to, await store.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false));
@@ -40,7 +42,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
                 yield return page?.SelectMany(stored => Envelopes(stored.SequenceNr, id, stored.SequenceNr, stored.Row)) ?? [];
             }
         }
-        while (from <= to && await PauseAsync(cancellationToken).ConfigureAwait(false));
+        while (from <= to && await WaitAsync(changes, cancellationToken).ConfigureAwait(false));
     }
 
     private async IAsyncEnumerable<(long FirstOffset, Pointer[] Pointers)> FollowAsync(
@@ -48,6 +50,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
     {
         var head = await NumberAsync().ConfigureAwait(false);
         var after = Resolve(offset, head);
+        using var changes = store.SignalOf(index);
         while (true)
         {
             while (after < head)
@@ -59,7 +62,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
                 }
             }
 
-            if (!await PauseAsync(cancellationToken).ConfigureAwait(false))
+            if (!await WaitAsync(changes, cancellationToken).ConfigureAwait(false))
                 yield break;
             head = await NumberAsync().ConfigureAwait(false);
             if (head < after)
@@ -83,18 +86,18 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         _ => throw new ArgumentException($"an offset of the type {offset.GetType().Name} is not supported: use Offset.Sequence"),
     };
 
-    /// <returns>False if the query is not live.</returns>
-    private async Task<bool> PauseAsync(CancellationToken cancellationToken)
-    {
-        if (refreshInterval is { } pause)
-            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
-        return refreshInterval is not null;
-    }
-
     private IEnumerable<EventEnvelope> Envelopes(long offset, string id, long sequenceNr, EventRow row)
     {
         var stored = store.Codec.FromRow(id, sequenceNr, row);
         return adapters.Get(stored.Payload.GetType()).FromJournal(stored.Payload, stored.Manifest).Events
             .Select(adapted => new EventEnvelope(new Sequence(offset), id, sequenceNr, adapted, row.Timestamp, [.. row.Tags]));
+    }
+
+    /// <returns>False if the query is not live.</returns>
+    private async Task<bool> WaitAsync(ChangeSignal changes, CancellationToken cancellationToken)
+    {
+        if (refreshInterval is { } shortest)
+            await changes.WaitAsync(shortest, Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
+        return refreshInterval is not null;
     }
 }

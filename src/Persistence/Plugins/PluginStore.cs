@@ -4,6 +4,7 @@ using Akka.Configuration;
 using Akka.Event;
 using Akka.Persistence;
 using TiKvActors.Client;
+using TiKvActors.Client.Watches;
 using TiKvActors.Persistence.Rows;
 using TiKvActors.PluginClient;
 
@@ -17,6 +18,8 @@ internal sealed class PluginStore
     private static readonly TimeSpan _retryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan _healthTimeout = TimeSpan.FromSeconds(3);
 
+    private readonly ITikvClient _client;
+    private readonly KeyLayout _keys;
     private readonly ITransactionClient _transactions;
     private readonly ILoggingAdapter _log;
     private readonly Task _terminated;
@@ -25,9 +28,10 @@ internal sealed class PluginStore
     /// <inheritdoc cref="PluginClients.For"/>
     public PluginStore(ActorSystem system, Config plugin)
     {
-        (_transactions, _terminated) = (PluginClients.Of(system).For(plugin).Transactions, system.WhenTerminated);
+        _client = PluginClients.Of(system).For(plugin);
+        (_transactions, _terminated) = (_client.Transactions, system.WhenTerminated);
         _log = Logging.GetLogger(system, "TiKvActors.Persistence");
-        var keys = new KeyLayout(plugin.GetString("key-prefix")
+        var keys = _keys = new KeyLayout(plugin.GetString("key-prefix")
             ?? throw new ConfigurationException("the plugin has no key-prefix: add TikvPersistence.DefaultConfiguration to the settings"));
         ListsAllEvents = plugin.GetBoolean("all-events", true);
         Events = new EventTable(_transactions, keys);
@@ -77,6 +81,13 @@ internal sealed class PluginStore
             }
         }
     }
+
+    /// <summary>Returns a signal of an entity's new events.</summary>
+    public ChangeSignal SignalOf(string id) => new(_client, WatchRange.Key(_keys.Head(id)), TimeProvider.System);
+
+    /// <summary>Returns a signal of the new events in an index, all of which pass through its outbox.</summary>
+    public ChangeSignal SignalOf(IndexName index) =>
+        new(_client, new WatchRange(_keys.Outbox(index, 0, 0), _keys.Outbox(index, long.MaxValue, 0)), TimeProvider.System);
 
     public Task<long> ReadHeadAsync(string id, CancellationToken cancellationToken) =>
         RetryAsync(() => Events.ReadHeadAsync(id, cancellationToken), cancellationToken);

@@ -17,3 +17,13 @@ internal sealed record BackupProgressed(string Name, BackupRunProgress Progress)
 
 /// <param name="Outcome">Whether the backup is complete, its sizes, and the error. The other fields are not set.</param>
 internal sealed record BackupEnded(string Name, BackupRun Outcome);
+
+/// <summary>Asks to run a feed from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.</summary>
+internal sealed record StartFeed(FeedRecord Feed) : BackupOrder;
+
+internal sealed record StopFeed(string Name) : BackupOrder;
+
+internal sealed record FeedProgressed(string Name, FeedProgress Progress);
+
+/// <param name="Error">Null if the feed was stopped.</param>
+internal sealed record FeedEnded(string Name, string? Error);

@@ -46,7 +46,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     public void Add(AddBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
     {
         var spec = request.Spec;
-        if (BackupScheduleValidation.WhyInvalid(spec, call.Wall) is { } why)
+        if (BackupValidation.WhyInvalid(spec, call.Wall) is { } why)
             call.Fail(ErrorType.InvalidValue, why);
         else if (spec.Keyspace.Length > 0 && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null))
             call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {spec.Keyspace}");

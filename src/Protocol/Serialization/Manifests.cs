@@ -235,6 +235,11 @@ public static class Manifests
         ("pBC", ChangeBackupScheduleRequest.Descriptor),
         ("pBL", ListBackupSchedulesRequest.Descriptor),
         ("pBLr", ListBackupSchedulesResponse.Descriptor),
+        ("pFA", CreateFeedRequest.Descriptor),
+        ("pFAr", FeedResponse.Descriptor),
+        ("pFC", ChangeFeedRequest.Descriptor),
+        ("pFL", ListFeedsRequest.Descriptor),
+        ("pFLr", ListFeedsResponse.Descriptor),
         ("pET", EtcdRequest.Descriptor),
         ("pETr", EtcdResponse.Descriptor),
 
@@ -301,6 +306,11 @@ public static class Manifests
         ("xKr", TxnKeepAliveResponse.Descriptor),
         ("xO", TxnOutcomeRequest.Descriptor),
         ("xOr", TxnOutcomeResponse.Descriptor),
+        ("wS", SubscribeRequest.Descriptor),
+        ("wB", ChangeBatch.Descriptor),
+        ("wN", NextChangesRequest.Descriptor),
+        ("wU", UnsubscribeRequest.Descriptor),
+        ("wE", SubscriptionEnded.Descriptor),
 
         ("jRA", RaftAdvanced.Descriptor),
         ("jRT", RaftTruncated.Descriptor),
@@ -325,6 +335,7 @@ public static class Manifests
         ("dPR", PlacementRuleChanged.Descriptor),
         ("dIM", ImportChanged.Descriptor),
         ("dBS", BackupScheduleChanged.Descriptor),
+        ("dFD", FeedChanged.Descriptor),
         ("dEC", EtcdChanged.Descriptor),
         ("dES", EtcdSnapshot.Descriptor),
     ];

@@ -57,9 +57,13 @@ internal sealed partial class RegionApplier(
 
     public WrittenTotals Written { get; private set; }
 
+    /// <summary>If not null, gets the commands whose writes were applied. The caller empties it when it has written the batch.</summary>
+    public List<RaftCmdRequest>? Unpublished { get; set; }
+
     /// <summary>
     /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry with the effect
-    /// <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that entry.
+    /// <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that entry. Stops before an entry
+    /// that erases versions while there are <see cref="Unpublished"/> commands, whose watchers need these versions.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
     public void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
@@ -73,7 +77,12 @@ internal sealed partial class RegionApplier(
             Invariant.Check(entry.Index == AppliedIndex + 1,
                 $"region {Region.Id}, peer {peerId}: entry {entry.Index} cannot be applied after entry {AppliedIndex}. "
                     + $"The peer may have restarted before its applier had finished");
-            Apply(entry, batch, effects);
+            var command = entry is { EntryType: EntryType.EntryNormal, Data.IsEmpty: false }
+                ? RaftCommandCodec.Decode(entry.Data.Span)
+                : null;
+            if (Unpublished is [_, ..] && command is { Requests: [{ DeleteRange: not null }, ..] })
+                return;
+            Apply(entry, command, batch, effects);
             AppliedIndex = entry.Index;
             Cleared.NoteLocks(LockCount, entry.Index);
             if (effects is [.., ApplyEffect.HashWanted wanted] && wanted.Index == entry.Index)
@@ -99,13 +108,12 @@ internal sealed partial class RegionApplier(
         batch.PutApplyState(Region.Id, new RaftApplyState { AppliedIndex = AppliedIndex, TruncatedState = _truncated });
     }
 
-    private void Apply(Entry entry, IRegionBatch batch, List<ApplyEffect> effects)
+    private void Apply(Entry entry, RaftCmdRequest? command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (entry.EntryType == EntryType.EntryNormal)
         {
-            if (entry.Data.IsEmpty)
+            if (command is null)
                 return;
-            var command = RaftCommandCodec.Decode(entry.Data.Span);
             if (command.AdminRequest is not null)
                 ApplyAdmin(entry, command, batch, effects);
             else if (command.MetaCommand is not null)
@@ -164,6 +172,7 @@ internal sealed partial class RegionApplier(
         if (command.GcSafePoint > Region.GcSafePoint)
             NoteRemovedVersions(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
 
+        Unpublished?.Add(command);
         var (bytes, deleted) = (0L, 0);
         var stored = new RangeSize();
         foreach (var request in command.Requests)
@@ -199,8 +208,8 @@ internal sealed partial class RegionApplier(
                     _newLocks.MoveTo(batch, _lockFamily);
                     // An empty end key stands for the region's own end, which is the one that the epoch check above has confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
-                    if (request.DeleteRange.ErasedAt > Region.ErasedAt)
-                        NoteRemovedVersions(index, new Region(Region) { ErasedAt = request.DeleteRange.ErasedAt }, batch, effects);
+                    if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.ErasedAt > Region.ErasedAt)
+                        NoteRemovedVersions(index, WithErasure(request.DeleteRange), batch, effects);
                     if (request.DeleteRange.Cf == _lockFamily)
                         Locks?.DeleteRange(request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     break;
@@ -229,6 +238,13 @@ internal sealed partial class RegionApplier(
         }
 
         return size;
+    }
+
+    private Region WithErasure(DeleteRangeRequest range)
+    {
+        var next = Erasures.Add(Region, new Erasure { StartKey = range.StartKey, EndKey = range.EndKey, Ts = range.CommitTs });
+        next.ErasedAt = Math.Max(next.ErasedAt, range.ErasedAt);
+        return next;
     }
 
     private void NoteRemovedVersions(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)

@@ -111,9 +111,6 @@ internal sealed partial class Peer
                 }
 
                 AddPending(write);
-                // The store's estimate of PD's time lags, but a backup that has begun to read this region must notice the erasure.
-                if (write.Mutations is [{ DeleteRange: { ErasedAt: > 0 } erasure }, ..])
-                    erasure.ErasedAt = Scheduler.AfterReads(erasure.ErasedAt);
                 if (write.IsImport)
                     Scheduler.NoteWriteRecords(write.Mutations);
                 if (write.IsImport || !Scheduler.WaitsForLatch(write))
@@ -507,6 +504,8 @@ internal sealed partial class Peer
 
         if (error is null && request is WriteRequest written)
             Scheduler.Written(written);
+        if (request is EraseRequest erasure)
+            Scheduler.EndErasure(erasure);
 
         Reply(request, error, result);
     }

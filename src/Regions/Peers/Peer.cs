@@ -544,6 +544,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             AddToBatch(request, request.Mutations, request.Bytes);
     }
 
+    void IReplicatedRegion.Refuse(WriteRequest request, Error error) => Settle(request, error);
+
     void IReplicatedRegion.ProposeOpenBatch() => ProposeOpenBatch();
 
     void IReplicatedRegion.Propose(RegionRequest request, RaftCmdRequest command, ulong term) =>

@@ -111,6 +111,13 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
 
     private void Add(ReadRequest read)
     {
+        // The deletion's timestamp may be below the read's, so the read must not see the keys.
+        if (raft.IsLeader && peer.Scheduler.IsErasing && read.ReadTs is not (0 or ulong.MaxValue))
+        {
+            peer.Reply(read, RegionErrors.ReadIndexNotReady(peer.Region.Id, "a range is being deleted"));
+            return;
+        }
+
         Pending++;
         read.Timeline?.Enter(RequestStage.ReadIndex);
         if (raft.IsLeader)

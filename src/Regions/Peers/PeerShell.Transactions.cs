@@ -24,7 +24,9 @@ internal sealed partial class PeerShell
 
     private void TellPd(TxnOutput output)
     {
-        if (output.WantsTimestamp)
+        if (output.WantsNewTimestamp)
+            _timestampAskedAt = null;
+        if (output.WantsTimestamp || output.WantsNewTimestamp)
             AskForTimestamp();
         if (output.LockWaits.Count + output.EndedLockWaits.Count > 0)
             ReportLockWaits(output);

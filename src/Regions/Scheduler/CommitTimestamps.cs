@@ -51,9 +51,6 @@ internal sealed class CommitTimestamps(PeerConfig config)
             _highestReadTs = Math.Max(_highestReadTs, timestamp);
     }
 
-    /// <summary>Raises an estimate of the present above the reads so far, except for those that are far ahead of it.</summary>
-    public ulong AfterReads(ulong estimate) => Math.Clamp(_highestReadTs + 1, estimate, ReadTsLimit(estimate, TimeSpan.Zero));
-
     /// <summary>
     /// Forgets what is known of earlier reads and writes, because the region now has keys that other leaders have served.
     /// </summary>

@@ -40,6 +40,9 @@ internal interface IReplicatedRegion
     /// <summary>Adds a blind write, which has waited for latches, to the open batch.</summary>
     void Write(WriteRequest request);
 
+    /// <summary>Fails a blind write that has waited for latches.</summary>
+    void Refuse(WriteRequest request, Error error);
+
     /// <summary>Proposes the writes that wait to share an entry, now instead of with the next output.</summary>
     void ProposeOpenBatch();
 

@@ -15,6 +15,9 @@ internal sealed class TxnOutput
     /// is needed.
     /// </summary>
     public bool WantsTimestamp { get; set; }
+
+    /// <summary>The same, but the answers to earlier requests must be ignored.</summary>
+    public bool WantsNewTimestamp { get; set; }
 }
 
 /// <param name="Region">

@@ -90,6 +90,7 @@ internal sealed partial class TxnScheduler
     public void Tick(TimeSpan now)
     {
         EndTimestampWaits(_timestampWaits.TakeExpired(now), now);
+        RefuseExpiredErasures(now);
         if (_lockWaits.Count == 0)
         {
             _awaitingRetry.Clear();

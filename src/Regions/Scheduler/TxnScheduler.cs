@@ -38,6 +38,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private readonly CommitTimestamps _timestamps = new(config);
     private readonly TimestampWaits _timestampWaits = new(config.TimestampWaitLimit);
     private readonly RegionSafePoint _safePoint = new();
+    private readonly PendingErasures _erasures = new();
     private TxnOutput? _output;
 
     private sealed class LatchedState
@@ -226,9 +227,6 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private Error? CheckNoImportSince(LatchedState state) =>
         state.ImportId == region.Region.ImportId ? null : RegionErrors.StaleCommand("an import has changed the region meanwhile");
 
-    /// <inheritdoc cref="CommitTimestamps.AfterReads"/>
-    public ulong AfterReads(ulong estimate) => _timestamps.AfterReads(estimate);
-
     /// <summary>Makes the write records among mutations known to later checks for conflicts. Called before they are proposed.</summary>
     public void NoteWriteRecords(IReadOnlyList<Request> mutations)
     {
@@ -332,6 +330,12 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
                 continue;
             }
 
+            if (request is EraseRequest erasure)
+            {
+                AwaitTimestamp(erasure);
+                continue;
+            }
+
             region.Write((WriteRequest)request);
             foreach (var later in _latches.Release(request))
                 next.Enqueue(later);
@@ -345,7 +349,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <returns>True if the write now waits. Then <see cref="IReplicatedRegion.Write(WriteRequest)"/>.</returns>
     public bool WaitsForLatch(WriteRequest write)
     {
-        if (!_latches.HasHolders)
+        if (!_latches.HasHolders && write is not EraseRequest)
             return false;
         var keys = new List<ByteString>();
         var ranges = new List<LatchRange>();
@@ -365,9 +369,55 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             mustWait |= _latches.IsHeld(key);
         }
 
+        if (write is EraseRequest erasure)
+        {
+            if (_latches.Acquire(write, keys, ranges))
+                AwaitTimestamp(erasure);
+            return true;
+        }
+
         if (mustWait)
             write.Timeline?.Enter(RequestStage.Latch);
         return mustWait && !_latches.Acquire(write, keys, ranges);
+    }
+
+    /// <summary>True while a range deletion has its latches, and is not applied.</summary>
+    public bool IsErasing => !_erasures.IsEmpty;
+
+    /// <summary>Asks PD for the timestamp of a range deletion that has its latches.</summary>
+    private void AwaitTimestamp(EraseRequest erasure)
+    {
+        erasure.Timeline?.Enter(RequestStage.TimestampWait);
+        _erasures.Add(erasure);
+        Out.WantsNewTimestamp = true;
+    }
+
+    /// <summary>Proposes the next range deletion. Watchers tell deletions apart by their timestamps, so no two share one.</summary>
+    private void ProposeErasure(ulong timestamp)
+    {
+        if (_erasures.TakeNextUnstamped() is not { } erasure)
+            return;
+        erasure.Stamp(timestamp);
+        // Feeds read the values of earlier commits before the entry of a deletion is applied.
+        region.ProposeOpenBatch();
+        region.Write(erasure);
+        Out.WantsNewTimestamp |= _erasures.HasUnstamped;
+    }
+
+    private void RefuseExpiredErasures(TimeSpan now)
+    {
+        foreach (var erasure in _erasures.TakeExpired(now))
+            region.Refuse(erasure, RegionErrors.ServerIsBusy("PD has issued no timestamp for the deletion", config.BusyBackoff));
+    }
+
+    /// <summary>
+    /// Releases the latches of a range deletion that was applied or has failed. Any earlier, a commit could still read its lock, and would
+    /// then write a record whose value is gone.
+    /// </summary>
+    public void EndErasure(EraseRequest erasure)
+    {
+        _erasures.Remove(erasure);
+        OnLatchesAcquired(_latches.Release(erasure));
     }
 
     /// <summary>
@@ -382,8 +432,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         _ownLocks.Clear();
         // Don't ask PD for a timestamp any more: it would not be above the reads that the next leader serves.
         if (_output is not null)
-            _output.WantsTimestamp = false;
-        var requests = new List<RegionRequest>(_latches.ReleaseAll().OfType<WriteRequest>());
+            _output.WantsTimestamp = _output.WantsNewTimestamp = false;
+        var requests = new List<RegionRequest>(_latches.ReleaseAll().OfType<WriteRequest>().Except(_erasures.Proposed));
         foreach (var (request, state) in _latched.Where(l => !inLog.Contains(l.Key)).ToList())
         {
             _latched.Remove(request);
@@ -393,6 +443,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
         ForgetLockWaits();
         _timestampWaits.TakeAll();
+        _erasures.Clear();
         return requests;
     }
 
@@ -431,6 +482,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         if (region.IsLeader && region.Term == term)
         {
             _timestamps.Issued(term, timestamp, now);
+            if (_output is not { WantsNewTimestamp: true })
+                ProposeErasure(timestamp);
             EndTimestampWaits(_timestampWaits.TakeAll(), now);
         }
         else if (!_timestampWaits.IsEmpty)
@@ -440,7 +493,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <inheritdoc cref="CommitTimestamps.Resolve"/>
-    public ulong Resolve(ulong timestamp) => _timestamps.Resolve(timestamp);
+    public ulong? Resolve(ulong timestamp) => _erasures.IsEmpty ? _timestamps.Resolve(timestamp) : null;
 
     // ---- locks
 

@@ -21,7 +21,7 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="hash">Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.</param>
 internal sealed class EntryApplier<TPeer>(
     IDataEngine engine, int batchBytes, Action<TPeer, object> tell, Action flushLater, Action flushGathered, IRegionEvents events,
-    Action<TPeer, ApplyEffect.HashWanted>? hash = null)
+    Action<TPeer, ApplyEffect.HashWanted>? hash = null, IChangeSink? changes = null)
     : IDisposable
 {
     private sealed class OpenBatch(IDataEngine engine)
@@ -40,6 +40,9 @@ internal sealed class EntryApplier<TPeer>(
         public RegionApplier Applier => applier;
 
         public List<ApplyEffect> Effects { get; set; } = [];
+
+        /// <summary>The applied index in the engine.</summary>
+        public ulong WrittenIndex { get; set; } = applier.AppliedIndex;
 
         /// <summary>The open batch that has unwritten rows of the region; null if there are none.</summary>
         public OpenBatch? Batch { get; set; }
@@ -61,7 +64,11 @@ internal sealed class EntryApplier<TPeer>(
     }
 
     /// <summary>Registers a peer. Its earlier incarnation must have been unregistered before.</summary>
-    public void Register(TPeer peer, RegionApplier applier) => _regions[applier.Region.Id] = new Region(peer, applier);
+    public void Register(TPeer peer, RegionApplier applier)
+    {
+        applier.Unpublished = [];
+        _regions[applier.Region.Id] = new Region(peer, applier);
+    }
 
     /// <summary>Writes what is pending for the region, then stops applying its entries.</summary>
     public void Unregister(ulong regionId)
@@ -85,11 +92,16 @@ internal sealed class EntryApplier<TPeer>(
         {
             if (!TryApply(region, entries, region.Batch ?? (isAwaited ? _awaited : _gathering)))
                 return;
-            if (region.Effects is not [.., ApplyEffect.HashWanted wanted])
+            var wanted = region.Effects.LastOrDefault() as ApplyEffect.HashWanted;
+            if (wanted is null && (region.Applier.AppliedIndex == entries[^1].Index || region.Applier.IsRemoved))
                 break;
-            if (!TryHash(region, wanted))
+            // The rows are needed as they are now, before later entries change them.
+            WriteBatchOf(region);
+            if (region.HasFailed)
                 return;
-            entries = [.. entries.SkipWhile(e => e.Index <= wanted.Index)];
+            if (wanted is not null)
+                hash?.Invoke(region.Peer, wanted);
+            entries = [.. entries.SkipWhile(e => e.Index <= region.Applier.AppliedIndex)];
         }
 
         if (region.Batch is not { } batch)
@@ -140,16 +152,6 @@ internal sealed class EntryApplier<TPeer>(
             batch.Regions.Add(region);
         }
 
-        return true;
-    }
-
-    /// <summary>Writes the region's rows up to the entry, and has them hashed before later entries change them.</summary>
-    private bool TryHash(Region region, ApplyEffect.HashWanted wanted)
-    {
-        WriteBatchOf(region);
-        if (region.HasFailed)
-            return false;
-        hash?.Invoke(region.Peer, wanted);
         return true;
     }
 
@@ -248,6 +250,9 @@ internal sealed class EntryApplier<TPeer>(
                 if (region.HasFailed)
                     continue;
                 var applier = region.Applier;
+                changes?.Publish(applier.Region, region.WrittenIndex, applier.AppliedIndex, applier.Unpublished!);
+                applier.Unpublished!.Clear();
+                region.WrittenIndex = applier.AppliedIndex;
                 tell(region.Peer, new PeerMessage.Applied(applier.AppliedIndex, region.Effects, applier.LockCount, applier.Written));
                 region.Effects = [];
             }

@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -24,8 +25,13 @@ internal sealed class SafeTimestamps(
     /// <summary>The maximum number of leaders in one message. Keeps the message well below the maximum frame size.</summary>
     private const int MaxLeaders = 4096;
 
-    private sealed class Candidate(ReadProgress progress, Region region, ulong term)
+    /// <summary>Rounds for watchers may be more frequent than round trips. So a region gets this long to finish one.</summary>
+    private const long MaxRoundMillis = 700;
+
+    private sealed class Candidate(ReadProgress progress, Region region, ulong term, ulong round)
     {
+        public ulong Round => round;
+
         public ReadProgress Progress => progress;
 
         public Region Region => region;
@@ -64,18 +70,23 @@ internal sealed class SafeTimestamps(
 
     /// <summary>Starts a round. Regions that the last round has not finished are included again.</summary>
     /// <param name="timestamp">A timestamp that PD has issued for this round.</param>
-    public void Begin(ulong timestamp)
+    /// <param name="only">The regions that watchers wait for. Null: all regions.</param>
+    public void Begin(ulong timestamp, IEnumerable<ulong>? only = null)
     {
         if (timestamp <= _round)
             return;
         _round = timestamp;
-        _candidates.Clear();
+        if (only is null)
+            _candidates.Clear();
         var requests = new SortedDictionary<ulong, CheckLeaderRequest>();
-        foreach (var (regionId, progress) in peers.All)
+        foreach (var regionId in only ?? peers.All.Select(peer => peer.Key))
         {
-            if (progress.AsLeader() is not var (region, leader))
+            if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not var (region, leader))
                 continue;
-            _candidates.Add(regionId, new Candidate(progress, region, leader.Term));
+            if (_candidates.TryGetValue(regionId, out var open) && open.Term == leader.Term
+                && TimestampLayout.Physical((long)(timestamp - open.Round)) < MaxRoundMillis)
+                continue;
+            _candidates[regionId] = new Candidate(progress, region, leader.Term, timestamp);
             resolve(regionId, timestamp);
             foreach (var peer in region.Peers)
             {
@@ -102,7 +113,7 @@ internal sealed class SafeTimestamps(
     /// <param name="term">The term in which the peer is the leader.</param>
     public void Resolved(ulong regionId, ulong timestamp, ulong term, ReadState state)
     {
-        if (timestamp != _round || !_candidates.TryGetValue(regionId, out var candidate) || candidate.Term != term)
+        if (!_candidates.TryGetValue(regionId, out var candidate) || candidate.Round != timestamp || candidate.Term != term)
             return;
         candidate.State = state;
         candidate.Followers.Add(storeId);
@@ -111,11 +122,9 @@ internal sealed class SafeTimestamps(
 
     public void Checked(ulong store, CheckLeaderResponse response)
     {
-        if (response.Ts != _round)
-            return;
         foreach (var regionId in response.Regions)
         {
-            if (_candidates.TryGetValue(regionId, out var candidate) && candidate.Followers.Add(store))
+            if (_candidates.TryGetValue(regionId, out var candidate) && candidate.Round == response.Ts && candidate.Followers.Add(store))
                 Conclude(regionId, candidate);
         }
     }

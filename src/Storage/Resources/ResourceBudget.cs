@@ -39,6 +39,9 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>The responses that clients have not received yet. Each is copied once more when it is sent.</summary>
     public long ResponseBytes => Math.Max(HeapBytes / 6, 32 * MiB);
 
+    /// <summary>The events that wait for watchers.</summary>
+    public long FeedBytes => Math.Clamp(HeapBytes / 16, 32 * MiB, 256 * MiB);
+
     /// <summary>The log entries that leaders keep for followers that are behind.</summary>
     public long CachedLogBytes => HeapBytes / 16;
 

@@ -10,4 +10,7 @@ internal sealed class ClusterCache
     public RegionList? Regions { get; set; }
 
     public ClusterReport? Report { get; set; }
+
+    /// <summary>The watches, which outlast the visits of their pages.</summary>
+    public LiveViews Views { get; } = new();
 }

@@ -42,6 +42,10 @@ public sealed class Visit : IAsyncDisposable
 
     internal KeyNames Keys => _cache.Keys;
 
+    private TikvClientOptions ClientOptions => Options.Client() ?? throw new RefusalException(
+        "The console needs this node's ports for clients, which are not open (tikv.grpc.enabled).",
+        StatusCodes.Status503ServiceUnavailable);
+
     public async ValueTask DisposeAsync()
     {
         foreach (var client in _clients.Values)
@@ -56,12 +60,12 @@ public sealed class Visit : IAsyncDisposable
     {
         if (_clients.TryGetValue(keyspace ?? "", out var client))
             return client;
-        var options = Options.Client() ?? throw new RefusalException(
-            "The console needs this node's ports for clients, which are not open (tikv.grpc.enabled).",
-            StatusCodes.Status503ServiceUnavailable);
         return _clients[keyspace ?? ""] = new TikvClient(
-            options with { Keyspace = keyspace, CallTimeout = _timeout, ConnectTimeout = _timeout, ScanPagePairs = ScanPagePairs });
+            ClientOptions with { Keyspace = keyspace, CallTimeout = _timeout, ConnectTimeout = _timeout, ScanPagePairs = ScanPagePairs });
     }
+
+    /// <inheritdoc cref="LiveViews.Read"/>
+    internal LiveState Watch(UserKey prefix) => _cache.Views.Read(prefix, ClientOptions);
 
     /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD answers.</summary>
     /// <exception cref="TikvException">This node does not answer.</exception>

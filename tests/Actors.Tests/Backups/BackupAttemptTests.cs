@@ -67,6 +67,9 @@ public sealed class BackupAttemptTests
         public Task DeleteAsync(string location, string name, CancellationToken cancellationToken) =>
             RefusesDeletions ? throw new IOException("access denied") : Task.FromResult(Backups.RemoveAll(b => b.Name == name));
 
+        public Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken) =>
+            throw new NotSupportedException();
+
         public Task FinishImportAsync(Import import, CancellationToken cancellationToken) =>
             throw new InvalidOperationException("a backup must not finish an import");
     }

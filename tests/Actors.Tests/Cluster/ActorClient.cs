@@ -36,6 +36,8 @@ internal sealed class ActorClient : ITransport
 
     public ICallerQueue Callers { get; } = new CallerQueue();
 
+    public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
+
     public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
     {
         request.Context.MaxResponseBytes = MaxResponseBytes;

@@ -10,6 +10,8 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
 {
     public ICallerQueue Callers => cluster.Callers;
 
+    public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
+
     public TikvClient Client => field ??= new TikvClient(
         new TikvClientOptions { Endpoints = "n1:1", TimeProvider = cluster.Time!, Random = new Random(1) }, _ => this);
 

@@ -93,6 +93,13 @@ public abstract class BackupTestBase : IDisposable
             return true;
         }, default);
 
+    /// <summary>Deletes transactional keys of one region with all their versions.</summary>
+    protected static async Task EraseAsync(TikvClient client, string keyspace, string start, string end)
+    {
+        var first = await KeyInAsync(client, keyspace, start);
+        await SendAsync(client, first, new DeleteRangeRequest { StartKey = first, EndKey = await KeyInAsync(client, keyspace, end) });
+    }
+
     /// <summary>Acts as a client that deletes its primary key and puts "left" into another key, but dies before it commits that.</summary>
     protected static async Task AbandonAsync(TikvClient client, ByteString primary, ByteString secondary, bool commitsPrimary = true)
     {

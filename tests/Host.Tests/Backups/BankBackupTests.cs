@@ -25,6 +25,37 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         Assert.Equal(expected, restored);
     }
 
+    [Fact]
+    public async Task Log_outlasts_the_death_of_its_node_and_restores_a_later_keyspace_in_another_cluster()
+    {
+        await using var cluster = new ServerCluster(3, print);
+        await cluster.StartAsync(0, 1, 2);
+        await cluster.AreMembersAsync(0, 1, 2);
+        await cluster.RunAsync("backup", "log", "start", $"{Location}");
+        await cluster.RunAsync("ctl", "keyspace", "create", "bank");
+        await using var client = await TikvClient.ConnectAsync($"{cluster.Endpoints},keyspace=bank");
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
+            "three voters");
+        await CommitAsync(client, Enumerable.Range(0, Accounts).Select(i => (Key(i), (string?)Balance(Opening))));
+        using var stop = new CancellationTokenSource(TimeSpan.FromMinutes(5));
+        var load = Task.WhenAll(TransferAsync(client, stop.Token), TransferAsync(client, stop.Token));
+
+        await client.Admin.SplitRegionsAsync([Key(200), Key(400), Key(600), Key(800)], KeyKind.Transactional);
+        await ShuffleAsync(cluster);
+        await cluster[cluster.NodeAt((await cluster.ShowAsync(0)).Pd)].KillAsync();
+        await TransfersGoOnAsync();
+        using var moment = await client.Transactions.SnapshotAsync();
+        await LogBackupTests.ReachesPresentAsync(client, "log");
+        await stop.CancelAsync();
+        await load;
+
+        await using var target = await BackupCluster.StartAsync();
+        await target.RunAsync(0, "restore", $"{Location}", "--to", $"{moment.Timestamp}");
+        Assert.Single(await Location.ListAsync());
+        Assert.Equal(await ScanAsync(moment), await ScanTransactionalAsync(await target.OpenAsync("bank")));
+    }
+
     /// <returns>The accounts at the backup's timestamp.</returns>
     private async Task<List<(string Key, string Value)>> BackUpAsync()
     {

@@ -18,8 +18,9 @@ public partial class MetricNameTests(SharedPlayground cluster)
         var scrape = await Eventually.NotNullAsync(
             async () => await Scrape.OfAsync(cluster.Management) is var now
                 && now.Sum("pd_schedule_operators_count", "admin") > 0 && now.ByName.Contains("pd_regions_status")
-                && now.ByName.Contains("pd_backup_age_seconds") ? now : null,
+                && now.ByName.Contains("pd_backup_age_seconds") && now.ByName.Contains("pd_feed_lag_seconds") ? now : null,
             "PD counts the operator, and has checked the regions and the backup schedule");
+        await client.Feeds.RemoveAsync("metrics");
 
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;
         var queries = DeployFiles.PanelQueries.Concat(DeployFiles.Alerts).Append(new("node", $"{variable["query"]}", ""));

@@ -5,10 +5,12 @@ namespace TiKvActors.Host.Tests.Metrics;
 /// <summary>Makes a playground do everything that some metric needs before it appears.</summary>
 internal static class MixedLoad
 {
-    /// <summary>Adds a backup schedule, writes and reads, runs into a deadlock, and lets PD transfer a leader.</summary>
+    /// <summary>Adds a backup schedule and a paused feed, writes and reads, runs into a deadlock, and lets PD transfer a leader.</summary>
     public static async Task RunAsync(TikvClient client)
     {
         await client.BackupSchedules.AddAsync(new BackupSchedule { Name = "metrics", Cron = "@yearly", Location = "/dev/null/backups" });
+        await client.Feeds.CreateAsync(new Feed { Name = "metrics", Location = "/dev/null/backups" });
+        await client.Feeds.PauseAsync("metrics");
         await WriteAndReadAsync(client);
         await DeadlockAsync(client);
         await Eventually.TrueAsync(() => TryTransferLeaderAsync(client), "PD accepts the transfer of a leader");

@@ -46,13 +46,15 @@ internal sealed class TestWrite(Context context, TimeSpan deadline, params Reque
         new(at.Context(), TimeSpan.MaxValue, Requests.Put(key, value));
 }
 
-internal sealed class TestRead(Context context, TimeSpan deadline, string key) : ReadRequest(context, deadline)
+internal sealed class TestRead(Context context, TimeSpan deadline, string key, ulong readTs = 0) : ReadRequest(context, deadline)
 {
     private readonly ByteString _key = Requests.Bytes(key);
 
     public Outcome Outcome { get; } = new();
 
     public override bool IsScan => false;
+
+    public override ulong ReadTs => readTs;
 
     public override Error? CheckKeys(Region region) => KeyRanges.Contains(region, _key) ? null : RegionErrors.KeyNotInRegion(_key, region);
 

@@ -15,6 +15,9 @@ internal sealed class BankClient(StoreCluster cluster, int number) : Transaction
     // None of these keys is raw in either API mode. The raw keys lie between them, so that splits put the accounts into different regions.
     private static readonly ByteString[] Accounts = [.. new[] { "j0", "j1", "s0", "s1" }.Select(ByteString.CopyFromUtf8)];
 
+    public static bool IsBalanced(Dictionary<string, string> copy) =>
+        Accounts.Sum(account => Balance(copy.GetValueOrDefault(account.ToStringUtf8()))) == Opening * Accounts.Length;
+
     protected override async Task AuditAsync(ulong timestamp)
     {
         var sum = 0;

@@ -22,6 +22,9 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     /// </summary>
     public Action<IReadOnlyList<ulong>, IReadOnlyList<byte[]>>? Written { get; set; }
 
+    /// <summary>Is shown each write record and each state of a region.</summary>
+    public WatchRun? Watches { get; init; }
+
     public IDataBatch NewBatch() => new Batch();
 
     public void Write(IDataBatch batch)
@@ -31,7 +34,14 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         var ops = ((Batch)batch).Ops;
         var state = disk.State;
         foreach (var op in ops)
+        {
             state = op.Change(state);
+            if (op.RecordKey is { } key)
+                Watches?.ObserveRecord(key, state);
+            else if (Watches is not null && state.Regions.GetValueOrDefault(op.RegionId) is { } local)
+                Watches.ObserveRegion(local.Region);
+        }
+
         disk.Write(state);
         Written?.Invoke(
             [.. ops.Where(o => o.RegionId != 0).Select(o => o.RegionId).Distinct()],
@@ -109,7 +119,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
 
     /// <param name="RegionId">The region whose applied index or state is changed; 0 if there is none.</param>
     /// <param name="Put">The value of a raw row.</param>
-    private readonly record struct Op(Func<DataState, DataState> Change, ulong RegionId, byte[]? Put = null);
+    private readonly record struct Op(Func<DataState, DataState> Change, ulong RegionId, byte[]? Put = null, ByteString? RecordKey = null);
 
     private sealed class Batch : IDataBatch
     {
@@ -122,7 +132,9 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         public void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value)
         {
             var (key, bytes) = (ByteString.CopyFrom(regionKey), value.ToArray());
-            Ops.Add(new Op(s => s.With(family, s[family].With(key, bytes)), 0, KeySpace.IsRaw(key) ? bytes : null));
+            Ops.Add(new Op(
+                s => s.With(family, s[family].With(key, bytes)), 0, KeySpace.IsRaw(key) ? bytes : null,
+                family == ColumnFamily.Write ? key : null));
             PutBytes += regionKey.Length + value.Length;
         }
 

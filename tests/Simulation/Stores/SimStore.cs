@@ -82,6 +82,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public SimJournal Journal { get; private set; } = null!;
 
+    public SimFeeds? Feeds { get; private set; }
+
     public RegionRanges Ranges { get; private set; } = new();
 
     public ReadProgressTable Progress { get; private set; } = new();
@@ -129,6 +131,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Engine = new SimEngine(Data, FailPoints, Cluster.ChunkBytes, Cluster.Checker.Check)
         {
             Written = (regions, rows) => Cluster.Checker.ObserveWritten(this, regions, rows),
+            Watches = Cluster.Watches,
         };
         Ranges = new RegionRanges();
         Progress = new ReadProgressTable();
@@ -145,6 +148,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _factory = new RequestFactory(Clock, new PdTime(Clock));
         Journal = new SimJournal(this, JournalDisk);
         var hashes = new ReplicaHashes(Engine, Cluster.Mode, Clock);
+        Feeds = Cluster.Profile.HasWatchers ? new SimFeeds(this) : null;
         _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier(hashes))];
         _offers = new SnapshotOffers<SimPeer>(
             Engine, Cluster.Snapshots.ChunkTimeout, StoreCluster.ClusterId, Id, (peer, message) => peer.Post(message), Events);
@@ -176,7 +180,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         applier = new EntryApplier<SimPeer>(
             Engine, Cluster.ApplyBatchBytes, (peer, message) => peer.Post(message), () => mailbox.Post(() => applier.Write()),
             () => Outside(Cluster.Settings.ApplyGatherTime, () => mailbox.Post(() => applier.WriteGathered())), Events,
-            (peer, wanted) => RunSlow(_hasher, hashes.Begin(wanted), peer.Post, "hashing"));
+            (peer, wanted) => RunSlow(_hasher, hashes.Begin(wanted), peer.Post, "hashing"), Feeds?.Tap);
         return (applier, mailbox);
     }
 
@@ -354,6 +358,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         });
         ScheduleRound();
     });
+
+    public void BeginRound(IReadOnlyList<ulong> regionIds)
+    {
+        var (mailbox, rounds) = (_mailbox, _safeTimestamps);
+        Cluster.Pd.Issue(this, timestamp => mailbox.Post(() => rounds.Begin(timestamp, regionIds)));
+    }
 
     private void OnCheckLeader(ulong from, CheckLeaderRequest request) => _mailbox.Post(() =>
     {

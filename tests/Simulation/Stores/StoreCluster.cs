@@ -45,11 +45,12 @@ internal sealed class StoreCluster
         ApplyBatchBytes = Settings.ApplyBatchBytes;
         Snapshots = new SnapshotSettings(world.Pick([1, 4]), Timeout * world.Pick([0.5, 2, 6]));
         ChunkBytes = world.Pick([1, 60, 1 << 20]);
-        Mode = world.Pick([APIVersion.V2, APIVersion.V1]);
+        Mode = profile.HasWatchers ? APIVersion.V2 : world.Pick([APIVersion.V2, APIVersion.V1]);
         Pd = new SimPd(this);
         Network = new StoreNetwork(this);
         Hits = new FaultPlan(this);
         Checker = new StoreChecker(this);
+        Watches = profile.HasWatchers ? new WatchRun(this) : null;
         var members = world.Pick([3, 3, 3, 5]);
         var stores = members + world.Pick([0, 1, 2]);
         FirstRegion = new Region { Id = Pd.NextId(), RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
@@ -90,6 +91,7 @@ internal sealed class StoreCluster
         [
             .. Enumerable.Range(1, profile.TransactionPairs)
                 .SelectMany(i => new TransactionClient[] { new BankClient(this, i), new HistoryClient(this, i) }),
+            .. profile.HasWatchers && world.Chance(0.4) ? [new ErasingClient(this)] : Array.Empty<TransactionClient>(),
         ];
         foreach (var store in Stores)
             store.Start();
@@ -98,10 +100,11 @@ internal sealed class StoreCluster
         foreach (var client in TransactionClients)
             client.Start();
         // Don't collect garbage in mode V1: there, the column families of transactions also contain raw rows (see KeySpace).
-        if (profile.TransactionPairs > 0 && Mode == APIVersion.V2)
+        if (profile.TransactionPairs > 0 && Mode == APIVersion.V2 && (!profile.HasWatchers || world.Chance(0.3)))
             new GarbageRun(this).Start();
         Imports = profile.HasImports ? new ImportRun(this) : null;
         Imports?.Start();
+        Watches?.Start();
     }
 
     public World World { get; }
@@ -121,6 +124,8 @@ internal sealed class StoreCluster
     public Region FirstRegion { get; }
     public KeySpace Keys { get; }
     public ImportRun? Imports { get; }
+
+    public WatchRun? Watches { get; }
     public Dictionary<ulong, PeerConfig> PeerConfigs { get; } = [];
     public List<SimStore> Stores { get; } = [];
     public IReadOnlyList<StoreClient> Clients { get; }

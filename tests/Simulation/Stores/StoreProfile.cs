@@ -43,6 +43,9 @@ internal sealed record StoreProfile
     /// <summary>Whether the run has an <see cref="ImportRun"/>.</summary>
     public bool HasImports { get; init; }
 
+    /// <summary>Whether the run has a <see cref="WatchRun"/>.</summary>
+    public bool HasWatchers { get; init; }
+
     /// <summary>Whether the stores are in <see cref="SimSites"/>, along which the network is partitioned.</summary>
     public bool HasSites { get; init; }
 
@@ -119,6 +122,19 @@ internal sealed record StoreProfile
         },
         new() { Name = "merges-imports", NeedsName = true, HasImports = true, MergeWeight = 8, FaultInterval = 0.6, ThinkTime = 4 },
         new() { Name = "merges-sites", NeedsName = true, HasSites = true, MergeWeight = 6, SplitWeight = 5, PartitionWeight = 4 },
+        new()
+        {
+            Name = "merges-watches",
+            NeedsName = true,
+            HasWatchers = true,
+            TransactionPairs = 2,
+            MergeWeight = 6,
+            SplitWeight = 6,
+            TransferWeight = 3,
+            PointWeight = 3,
+            FaultInterval = 1.5,
+            ThinkTime = 1,
+        },
     ];
 
     /// <summary>

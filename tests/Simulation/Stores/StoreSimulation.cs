@@ -73,6 +73,14 @@ internal sealed class StoreSimulation
         RunUntil("every key can be read", () => _cluster.Clients.All(c => c.IsIdle));
         RunUntil("every client with transactions reads everything once more", () => _cluster.TransactionClients.All(c => c.IsDone));
         RunUntil("the last import ends", () => _cluster.Imports?.IsDone != false);
+        if (_cluster.Watches is { } watches && _cluster.Pd.NextTimestamp(1) is var now)
+        {
+            RunUntil("every watch catches up", () => watches.HaveReached(now));
+            watches.Stop();
+            RunUntil(
+                "no store keeps anything for watchers", () => _cluster.Stores.All(s => s.Feeds!.Totals is { Bytes: 0, Subscriptions: 0 }));
+        }
+
         RunUntil("all replicas agree", AllAgree);
         RunUntil("no peer is left that is no member", OnlyMembersAreLeft);
         LoseStoreInSleep();
@@ -108,6 +116,7 @@ internal sealed class StoreSimulation
     {
         _world.Coverage.Count($"regions at the end: {_cluster.Leaders().Count}");
         _cluster.Imports?.CheckSnapshots();
+        _cluster.Watches?.Check();
         if (_cluster.History.Check() is { } failure)
             throw new ViolationException(failure);
         if (IsolationChecker.Check(_cluster.Transactions) is not { } finding)

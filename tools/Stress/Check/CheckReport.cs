@@ -27,7 +27,7 @@ internal sealed class CheckReport
 
     /// <summary>Whether the check has passed. If no operation succeeded, it has not: then nothing was proved.</summary>
     public bool HasPassed => _verdict is { IsLinearizable: true, IsIsolated: true } && _writes.Count + _reads.Count > 0
-        && (_faults is null || (_faults.Difference is null && _faults.HasResumed(_writes)));
+        && (_faults is null || (_faults is { Difference: null, WatchProblem: null } && _faults.HasResumed(_writes)));
 
     /// <param name="faults">Null if the history was recorded elsewhere.</param>
     /// <exception cref="FormatException">A file is not a valid history.</exception>
@@ -100,6 +100,7 @@ internal sealed class CheckReport
         }
 
         output.Line($"replicas   {(faults.Difference is null ? "equal" : $"DIFFERENT: {faults.Difference}")}");
+        output.Line($"watches    {(faults.WatchProblem is null ? "agree with the history" : $"WRONG: {faults.WatchProblem}")}");
     }
 
     private static IEnumerable<(FaultKind Kind, List<FaultDone> Done, int Impossible)> Kinds(CheckedFaults faults) =>
@@ -126,6 +127,7 @@ internal sealed class CheckReport
         : !_verdict.IsLinearizable
             ? _verdict.Findings.Any(f => f.Verdict == RegisterVerdict.NotLinearizable) ? "NOT LINEARIZABLE" : "UNDECIDED"
         : _faults?.Difference is not null ? "REPLICAS DIFFER"
+        : _faults?.WatchProblem is not null ? "A WATCH IS WRONG"
         : _writes.Count + _reads.Count == 0 ? "NOTHING SUCCEEDED"
         : "SERVICE DID NOT RESUME";
 
@@ -194,6 +196,7 @@ internal sealed class CheckReport
 
         json.WriteEndArray();
         json.WriteBoolean("replicasEqual", faults.Difference is null);
+        json.WriteString("watchProblem", faults.WatchProblem);
     }
 
     private static TimeSpan LengthOf(FaultDone fault) => new ServiceGap(fault.Began, fault.Ended).Length;

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
+using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Stress.Check;
 
@@ -56,6 +58,11 @@ internal static class CheckRun
             message(problem);
 
         var nemesis = new Nemesis(cluster, clients, options, plan, message);
+        var watch = options.Workload == KeyKind.Raw
+            ? new WatchOptions { Raw = true, CurrentValues = true }
+            : new WatchOptions { From = WatchCursor.At(0), PreviousValues = true };
+        await using var immediate = new CheckWatcher(processes.Endpoints, watch);
+        await using var ordered = watch.Raw ? null : new CheckWatcher(processes.Endpoints, watch with { Ordered = true });
         await clients.StartAsync(processes.Endpoints, cluster.Routes);
         var began = HistoryWriter.Now;
         var rest = Task.WhenAll(nemesis.RunAsync(cancellation), Task.Delay(options.Duration, cancellation));
@@ -64,10 +71,13 @@ internal static class CheckRun
         var ended = HistoryWriter.Now;
         message("all faults have ended; waiting for the clients to finish");
         await clients.StopAsync();
+        await HistoryReader.JoinAsync(clients.HistoryFiles.Where(File.Exists), historyFile, cancellation);
+        var history = HistoryReader.Read([historyFile]);
+        var ofWatches = await immediate.CheckAsync(history, cancellation)
+            ?? (ordered is null ? null : await ordered.CheckAsync(history, cancellation));
 
         var difference = await processes.DifferenceOfReplicasAsync(cancellation);
         message("checking the history");
-        await HistoryReader.JoinAsync(clients.HistoryFiles.Where(File.Exists), historyFile, cancellation);
-        return CheckReport.Of([historyFile], new CheckedFaults(nemesis.Log, began, ended, difference));
+        return CheckReport.Of([historyFile], new CheckedFaults(nemesis.Log, began, ended, difference, ofWatches));
     }
 }

@@ -4,7 +4,8 @@ namespace TiKvActors.Stress.Check;
 /// <param name="Began">When the load began, in nanoseconds of <see cref="HistoryWriter.Now"/>.</param>
 /// <param name="Ended">When the last fault had ended and every region was served again.</param>
 /// <param name="Difference">How the replicas differ; null if they are equal.</param>
-internal sealed record CheckedFaults(FaultLog Log, long Began, long Ended, string? Difference)
+/// <param name="WatchProblem">How the updates of a watch differ from the history; null if they don't.</param>
+internal sealed record CheckedFaults(FaultLog Log, long Began, long Ended, string? Difference, string? WatchProblem = null)
 {
     /// <summary>The longest time that may pass from the return of a majority to the next successful write.</summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(30);

@@ -16,6 +16,7 @@ internal static class StressCommands
             ManyRegionsCommand.Create(),
             SitesCommand.Create(),
             EtcdCommand.Create(),
+            WatchBenchCommand.Create(),
         },
         CheckCommand.CreateClient(),
     };

@@ -7,11 +7,12 @@ using Grpc.Net.Client;
 using TiKvActors.Host.Bench;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Etcdserverpb;
+using WatchRange = TiKvActors.Client.WatchRange;
 
 namespace TiKvActors.Stress.Comparison;
 
 /// <summary>Three members of etcd with its defaults, and a larger quota. Requests go to the leader, and gets are linearizable.</summary>
-internal sealed class EtcdContender : IContender
+internal sealed class EtcdContender : IContender, IWatchable
 {
     private const int Members = 3;
     private const int MaxOperationsInTransaction = 128;
@@ -54,7 +55,7 @@ internal sealed class EtcdContender : IContender
 
     public async Task PrepareAsync(Work work, CancellationToken cancellation)
     {
-        var leader = await FindLeaderAsync(cancellation);
+        var leader = new KV.KVClient(await FindLeaderAsync(cancellation));
         var value = new byte[work.ValueBytes];
         foreach (var numbers in Enumerable.Range(0, work.Request == Request.Get ? work.Keys : 0).Chunk(MaxOperationsInTransaction))
             await leader.TxnAsync(PutAll(numbers.Select(LoadGenerator.Key), value), cancellationToken: cancellation);
@@ -62,13 +63,42 @@ internal sealed class EtcdContender : IContender
 
     public async Task<LoadGenerator.Operation> OperationOfAsync(Request request, CancellationToken cancellation)
     {
-        var leader = await FindLeaderAsync(cancellation);
+        var leader = new KV.KVClient(await FindLeaderAsync(cancellation));
         return request switch
         {
             Request.Put => (key, value, c) => leader.PutAsync(Put(key, value), cancellationToken: c).ResponseAsync,
             Request.Get => (key, _, c) => leader.RangeAsync(new() { Key = ByteString.CopyFrom(key) }, cancellationToken: c).ResponseAsync,
             _ => (key, value, c) => leader.TxnAsync(PutAll([key, [(byte)'x', .. key]], value), cancellationToken: c).ResponseAsync,
         };
+    }
+
+    public Task<LoadGenerator.Operation> WriterAsync(CancellationToken cancellation) => OperationOfAsync(Request.Put, cancellation);
+
+    /// <summary>Shares one stream, as etcd's client does. Its watches are always ordered.</summary>
+    public async Task WatchAsync(
+        IReadOnlyList<WatchRange> ranges, bool isOrdered, Action begun, Action<ReadOnlyMemory<byte>> seen, CancellationToken cancellation)
+    {
+        using var call = new Watch.WatchClient(await FindLeaderAsync(cancellation)).Watch(cancellationToken: cancellation);
+        var reading = ReadAsync();
+        foreach (var (start, end) in ranges)
+        {
+            var create = new WatchCreateRequest { Key = ByteString.CopyFrom(start.Span) };
+            create.RangeEnd = end == WatchRange.Key(start).End ? ByteString.Empty : ByteString.CopyFrom(end.Span);
+            await call.RequestStream.WriteAsync(new WatchRequest { CreateRequest = create }, cancellation);
+        }
+
+        await reading;
+
+        async Task ReadAsync()
+        {
+            while (await call.ResponseStream.MoveNext(cancellation))
+            {
+                if (call.ResponseStream.Current.Created)
+                    begun();
+                foreach (var change in call.ResponseStream.Current.Events)
+                    seen(change.Kv.Value.Memory);
+            }
+        }
     }
 
     public async ValueTask DisposeAsync()
@@ -89,14 +119,14 @@ internal sealed class EtcdContender : IContender
     private static TxnRequest PutAll(IEnumerable<byte[]> keys, byte[] value) =>
         new() { Success = { keys.Select(key => new RequestOp { RequestPut = Put(key, value) }) } };
 
-    private async Task<KV.KVClient> FindLeaderAsync(CancellationToken cancellation)
+    private async Task<GrpcChannel> FindLeaderAsync(CancellationToken cancellation)
     {
         for (var watch = Stopwatch.StartNew(); watch.Elapsed < _electionPatience && !_members.Exists(m => m.Process.HasExited);)
         {
             foreach (var (_, url, channel) in _members)
             {
                 if (await LeadsAsync(url, cancellation))
-                    return new KV.KVClient(channel);
+                    return channel;
             }
 
             await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation);

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Stress.Comparison;
 
 /// <summary>Three nodes of this build.</summary>
-internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : IContender
+internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : IContender, IWatchable
 {
     /// <summary>The nodes are paused in etcd's turns, and the load must not change the number of regions.</summary>
     private static readonly string[] _settings =
@@ -19,7 +19,7 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
 
     public IEnumerable<int> ProcessIds => cluster.Nodes.Select(n => n.ProcessId!.Value);
 
-    public static async Task<IContender> StartAsync(string directory, CancellationToken cancellation)
+    public static async Task<OwnContender> StartAsync(string directory, CancellationToken cancellation)
     {
         var options = ProcessCluster.Options(directory, 3) with { Settings = _settings };
         var cluster = await ProcessCluster.StartAsync(options, _ => { }, cancellation);
@@ -52,6 +52,24 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
             Request.Get => (key, _, c) => client.Raw.GetAsync(key, c),
             _ => new TxnLoad(client.Transactions, writes: 2, pessimistic: false, increments: false, apart: true).RunAsync,
         });
+
+    public Task<LoadGenerator.Operation> WriterAsync(CancellationToken cancellation) => Task.FromResult<LoadGenerator.Operation>(
+        (key, value, c) => client.Transactions.RunAsync(transaction => transaction.PutAsync(key, value, c), null, c));
+
+    public Task WatchAsync(
+        IReadOnlyList<WatchRange> ranges, bool isOrdered, Action begun, Action<ReadOnlyMemory<byte>> seen,
+        CancellationToken cancellation) =>
+        Task.WhenAll(ranges.Select(async range =>
+        {
+            var marks = 0;
+            await foreach (var update in client.WatchAsync(range, new() { Ordered = isOrdered }, cancellation))
+            {
+                if (update.Kind == UpdateKind.Progress && marks++ == 0)
+                    begun();
+                foreach (var change in update.Changes)
+                    seen(change.Value.Memory);
+            }
+        }));
 
     public async ValueTask DisposeAsync()
     {

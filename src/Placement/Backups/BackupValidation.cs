@@ -3,8 +3,8 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Backups;
 
-/// <summary>Checks a new schedule. A refusal never repeats the location or the key's source, which may contain a secret.</summary>
-internal static partial class BackupScheduleValidation
+/// <summary>Checks a new schedule or feed. A refusal never repeats the location or the key's source, which may contain a secret.</summary>
+internal static partial class BackupValidation
 {
     private const int MaxBytes = 4096;
     private const long MaxKeepMillis = 36_500 * TimeSpan.MillisecondsPerDay;
@@ -19,7 +19,18 @@ internal static partial class BackupScheduleValidation
             return "the retention and the rate must not be negative";
         if (spec.KeepMillis > MaxKeepMillis)
             return "the retention must be less than 100 years";
-        return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec) ?? CronTimes.WhyInvalid(spec.Cron, wall);
+        return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable) ?? CronTimes.WhyInvalid(spec.Cron, wall);
+    }
+
+    public static string? WhyInvalid(FeedSpec? spec)
+    {
+        if (spec is null || !Name().IsMatch(spec.Name))
+            return "the name of a feed must have 1 to 40 letters, digits, - and _, and begin with a letter or a digit";
+        if (spec.CalculateSize() > MaxBytes)
+            return $"a feed may have at most {MaxBytes} bytes";
+        if (spec is not { KeepMillis: >= 10_000 and <= MaxKeepMillis, MaxGcLagMillis: >= 0 and <= MaxKeepMillis })
+            return "the retention must be from 10 seconds to 100 years, and the limit of the lag from 0 to 100 years";
+        return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable);
     }
 
     private static string? WhyInvalidLocation(string location)
@@ -31,7 +42,7 @@ internal static partial class BackupScheduleValidation
                 + "the PD nodes read those from their environment";
     }
 
-    private static string? WhyInvalidKey(BackupScheduleSpec spec) => (spec.KeyFile, spec.KeyVariable) switch
+    private static string? WhyInvalidKey(string keyFile, string keyVariable) => (keyFile, keyVariable) switch
     {
         ("", "") => null,
         (var file, "") => IsAbsolutePath(file) ? null : "the file of the encryption key must be an absolute path",

@@ -1,0 +1,131 @@
+using Akka.Actor;
+using TiKvActors.Actors.Regions;
+using TiKvActors.Feeds;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Cdcpb;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions;
+using TiKvActors.Storage.Data;
+using Action = System.Action;
+using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>The messages with which a client's stream uses <c>/user/tikv/store/feeds</c>. They don't leave the process.</summary>
+public abstract record FeedMessage(IFeedClient Client)
+{
+    public sealed record Open(IFeedClient Client) : FeedMessage(Client);
+
+    /// <param name="Handled">Called when the request has left the mailbox.</param>
+    public sealed record Request(IFeedClient Client, ChangeDataRequest Content, Action Handled) : FeedMessage(Client);
+
+    /// <summary>The last message to the client has left.</summary>
+    public sealed record Sent(IFeedClient Client) : FeedMessage(Client);
+
+    public sealed record Close(IFeedClient Client) : FeedMessage(Client);
+}
+
+/// <summary>The actor around a store's <see cref="FeedHub"/>. It has no timer while the store has no watchers.</summary>
+internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
+{
+    /// <summary>Asks the store for a round of safe timestamps in some regions.</summary>
+    public sealed record RoundWanted(IReadOnlyList<ulong> RegionIds);
+
+    private enum Signal
+    {
+        Tick,
+        Work,
+        Applied,
+    }
+
+    private readonly StoreServices _services;
+    private readonly IActorRef _lockCleaner;
+    private readonly FeedHub _hub;
+    private bool _isWorkScheduled;
+    private bool _isUnblocking;
+
+    public FeedServer(StoreServices services, IActorRef lockCleaner)
+    {
+        (_services, _lockCleaner) = (services, lockCleaner);
+        _hub = new FeedHub(this, services.Changes, services.FeedTotals, services.Settings.Feeds);
+        var self = Self;
+        services.Changes.Announce = () => self.Tell(Signal.Applied);
+    }
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    ulong IFeedHost.ClusterId => _services.ClusterId;
+
+    APIVersion IFeedHost.Mode => _services.ApiVersion;
+
+    KeyKind IFeedHost.KeyKind =>
+        _services.ApiVersion switch { APIVersion.V2 => KeyKind.Unknown, APIVersion.V1Ttl => KeyKind.Raw, _ => _services.KeyKind };
+
+    IDataEngine IFeedHost.Engine => _services.Engines.Data;
+
+    ReadProgressTable IFeedHost.Progress => _services.Progress;
+
+    MonotonicClock IFeedHost.Clock => _services.Clock;
+
+    public static Props Props(StoreServices services, IActorRef lockCleaner) =>
+        Akka.Actor.Props.Create(() => new FeedServer(services, lockCleaner)).WithDispatcher("tikv.dispatchers.feeds");
+
+    void IFeedHost.Advance(IReadOnlyList<ulong> regionIds) => _services.Store.Tell(new RoundWanted(regionIds));
+
+    void IFeedHost.Unblock(IReadOnlyList<Region> regions)
+    {
+        if (!_isUnblocking)
+            _lockCleaner.Tell(new LockCleaner.Unblock(regions));
+        _isUnblocking = true;
+    }
+
+    protected override void PostStop() => _hub.Dispose();
+
+    protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case Signal.Work:
+                _isWorkScheduled = false;
+                if (!_hub.Work())
+                    return;
+                break;
+            case Signal.Applied:
+                break;
+            case Signal.Tick:
+                _hub.Tick();
+                if (_hub.IsIdle)
+                    Timers.CancelAll();
+                break;
+            case FeedMessage.Open open:
+                _hub.Open(open.Client);
+                if (!Timers.IsTimerActive(Signal.Tick))
+                    Timers.StartPeriodicTimer(
+                        Signal.Tick, Signal.Tick, _services.Settings.Feeds.ProgressInterval / FeedHub.TicksPerInterval);
+                break;
+            case FeedMessage.Request request:
+                _hub.Handle(request.Client, request.Content);
+                request.Handled();
+                break;
+            case FeedMessage.Sent sent:
+                _hub.NoteSent(sent.Client);
+                break;
+            case FeedMessage.Close close:
+                _hub.Close(close.Client);
+                break;
+            case LockCleaner.Blockers blockers:
+                _isUnblocking = false;
+                foreach (var (regionId, oldest) in blockers.ByRegion)
+                    _hub.NameBlocker(regionId, new TxnInfo { StartTs = oldest.StartTs, Primary = oldest.Primary });
+                break;
+            default:
+                Unhandled(message);
+                return;
+        }
+
+        if (!_isWorkScheduled)
+            Self.Tell(Signal.Work);
+        _isWorkScheduled = true;
+    }
+}

@@ -1,0 +1,24 @@
+namespace TiKvActors.Backup;
+
+/// <summary>Describes the log that a feed has written.</summary>
+/// <param name="Name">The name of its folder, which <see cref="BackupLocation.DeleteAsync"/> takes.</param>
+/// <param name="ClusterId">The id of the cluster whose changes it has; 0 if nothing of the log can be read.</param>
+/// <param name="Scope">Whose changes it has, as a text for people.</param>
+/// <param name="Windows">What can be restored, the oldest time first. Each window begins with a full backup.</param>
+/// <param name="StoredBytes">The approximate size of its data files.</param>
+/// <param name="Problems">Why parts of the log can't be read. The windows leave them out.</param>
+public sealed record BackupLogInfo(
+    string Name, ulong ClusterId, string Scope, IReadOnlyList<RestoreWindow> Windows, long StoredBytes, IReadOnlyList<string> Problems);
+
+/// <summary>A range of timestamps, each of which can be restored.</summary>
+/// <param name="From">The first timestamp.</param>
+/// <param name="To">The last timestamp.</param>
+public readonly record struct RestoreWindow(ulong From, ulong To)
+{
+    /// <summary>Returns the first and the last whole millisecond of the window, in UTC.</summary>
+    public override string ToString() =>
+        $"{TimeOf(Math.Min(To, From + (ulong)Protocol.TimestampLayout.Compose(1, 0) - 1))} to {TimeOf(To)}";
+
+    internal static string TimeOf(ulong timestamp) =>
+        Client.WatchCursor.At(timestamp).Time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", System.Globalization.CultureInfo.InvariantCulture);
+}

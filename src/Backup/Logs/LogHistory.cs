@@ -1,0 +1,45 @@
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
+
+namespace TiKvActors.Backup.Logs;
+
+/// <summary>Says which times a log and the full backups beside it can restore. Does no I/O.</summary>
+/// <param name="Segments">In the order of their beginnings. They overlap where a writer has repeated the work of another one.</param>
+/// <param name="Backups">All backups of the location, the oldest one first.</param>
+internal sealed record LogHistory(
+    string Name, IReadOnlyList<LogSegment> Segments, IReadOnlyList<string> Problems, IReadOnlyList<BackupInfo> Backups)
+{
+    /// <summary>The stretches of time without a gap in the log.</summary>
+    public List<RestoreWindow> Stretches()
+    {
+        var stretches = new List<RestoreWindow>();
+        foreach (var segment in Segments)
+        {
+            if (stretches is [.., var last] && segment.From <= last.To)
+                stretches[^1] = last with { To = Math.Max(last.To, segment.To) };
+            else
+                stretches.Add(new RestoreWindow(segment.From, segment.To));
+        }
+
+        return stretches;
+    }
+
+    /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
+    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) => Backups.Where(backup =>
+        Segments is [{ Manifest: var log }, ..] && backup.State == BackupState.Complete && backup.ClusterId == log.Summary.ClusterId
+        && backup.IsEncrypted == log.IsEncrypted && BackupPlan.Covers(backup.Scope, log.Summary.Scope)
+        && backup.Timestamp >= time.From && backup.Timestamp <= time.To);
+
+    /// <summary>Returns the newest backup from which the log leads to a timestamp; null if there is none.</summary>
+    public BackupInfo? FindBase(ulong timestamp) =>
+        Stretches().Where(stretch => timestamp <= stretch.To).SelectMany(stretch => BasesIn(stretch with { To = timestamp }))
+            .LastOrDefault();
+
+    public List<RestoreWindow> Windows() =>
+        [.. Stretches().SelectMany(stretch => BasesIn(stretch).Take(1).Select(first => stretch with { From = first.Timestamp }))];
+
+    public BackupLogInfo ToInfo() => new(
+        Name, Segments.FirstOrDefault()?.Manifest.Summary.ClusterId ?? 0,
+        Segments.FirstOrDefault()?.Manifest.Summary.Scope ?? "", Windows(),
+        Segments.Sum(segment => segment.Manifest.Summary.StoredBytes), Problems);
+}

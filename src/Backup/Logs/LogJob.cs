@@ -1,0 +1,162 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+using Google.Protobuf;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
+using TiKvActors.Client;
+using TiKvActors.Client.Watches;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Backup.Logs;
+
+/// <summary>
+/// Runs a named feed: watches its keys, and writes their changes to its log. If changes are lost, the log gets a gap and a new full backup.
+/// </summary>
+/// <param name="report">Gets the progress once it is durable, one call at a time.</param>
+internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRecord feed, BackupKey? key, Action<FeedProgress> report)
+{
+    private static readonly TimeSpan _checkpointInterval = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(30);
+
+    private readonly LogFiles _log = location.LogOf($"{feed.Spec.Name}-{feed.CreatedAt}{LogFiles.Suffix}", key);
+    private readonly TimeSpan _keepFor = TimeSpan.FromMilliseconds(feed.Spec.KeepMillis);
+    private readonly FeedProgress _progress = feed.Progress.Clone();
+    private readonly Lock _gate = new();
+
+    private readonly BackupOptions _options = new()
+    {
+        Keyspace = feed.Spec.Keyspace.Length > 0 ? feed.Spec.Keyspace : null,
+        Kinds = KeyKinds.Transactional,
+        Key = key,
+    };
+
+    /// <summary>The length of a segment, and the time between the runs of the <see cref="LogKeeper"/>.</summary>
+    private TimeSpan Period => TimeSpan.FromTicks(Math.Min(_keepFor.Ticks / 4, TimeSpan.TicksPerHour));
+
+    /// <summary>Runs until it is cancelled or fails.</summary>
+    public async Task RunAsync(CancellationToken cancellation)
+    {
+        await cluster.Connection.OpenAsync(cancellation);
+        var keys = await FindKeysAsync(cancellation);
+        for (string? gapReason = null; ;)
+        {
+            using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+            Task? keeping = null;
+            try
+            {
+                await foreach (var checkpoint in WriteAsync(keys, gapReason is null ? _progress.Checkpoint : 0, cancellation))
+                {
+                    NoteCheckpoint(checkpoint, isFirst: keeping is null, gapReason);
+                    if ((keeping ??= KeepAsync(stop.Token)).IsCompleted)
+                        await keeping;
+                }
+            }
+            catch (HistoryLostException e)
+            {
+                gapReason = e.Reason;
+            }
+            finally
+            {
+                await stop.CancelAsync();
+                await (keeping ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    private async Task<WatchedKeys> FindKeysAsync(CancellationToken cancellation)
+    {
+        var (space, none) = (cluster.Connection.TxnKeys, ByteString.Empty);
+        if (_options.Keyspace is not null)
+        {
+            var range = (await BackupPlan.CreateAsync(cluster, _options, cancellation)).Content.Sections[0].Range;
+            return new WatchedKeys(space, none, [(range.Start, range.End)]);
+        }
+
+        // Everything around the raw keys, so that later keyspaces are included.
+        return new WatchedKeys(
+            space, none, cluster.ApiVersion == APIVersion.V2
+                ? [(none, ByteString.CopyFromUtf8("r")), (ByteString.CopyFromUtf8("s"), none)]
+                : [(none, none)]);
+    }
+
+    /// <summary>Writes the log, and returns its checkpoints.</summary>
+    /// <param name="from">0 for the present.</param>
+    private async IAsyncEnumerable<ulong> WriteAsync(
+        WatchedKeys keys, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        var (writer, written) = (default(LogWriter), default(Stopwatch));
+        // A log may have a change twice, so the watch needs no memory for preventing that.
+        var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from), MaxBufferBytes = 0 };
+        await foreach (var update in cluster.WatchAsync(keys, options, cancellation))
+        {
+            if (update.Kind == UpdateKind.Waiting)
+            {
+                Report(progress => progress.WaitingFor = update.WaitingFor);
+                continue;
+            }
+
+            var mark = update.Cursor!.Value.Timestamp;
+            writer ??= new LogWriter(_log, from == 0 ? mark : from, (ulong)TimestampLayout.Compose((long)Period.TotalMilliseconds, 0));
+            await writer.AppendAsync(update.Changes, cancellation);
+            if (update.Kind != UpdateKind.Progress
+                || (written?.Elapsed < _checkpointInterval && _progress.RestorableFrom <= _progress.Checkpoint))
+                continue;
+            written = Stopwatch.StartNew();
+            var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
+            await writer.CheckpointAsync(mark, summary, content, cancellation);
+            yield return mark;
+        }
+    }
+
+    private void NoteCheckpoint(ulong checkpoint, bool isFirst, string? gapReason) => Report(progress =>
+    {
+        (progress.Checkpoint, progress.WaitingFor) = (checkpoint, "");
+        if (isFirst)
+            progress.Error = "";
+        if (isFirst && gapReason is not null)
+            (progress.RestorableFrom, progress.GapEnd, progress.GapReason) = (0, checkpoint, gapReason);
+        else if (WatchCursor.At(checkpoint).Time - WatchCursor.At(progress.GapEnd).Time > _keepFor)
+            (progress.GapEnd, progress.GapReason) = (0, "");
+    });
+
+    private void NoteRestorable(ulong from) => Report(progress =>
+    {
+        if (from == 0 && progress.RestorableFrom != 0)
+            (progress.GapEnd, progress.GapReason) = (progress.Checkpoint, "files of the log or of its full backup were lost");
+        progress.RestorableFrom = from;
+    });
+
+    /// <summary>Runs the keeper again and again. The log goes on while that fails.</summary>
+    private async Task KeepAsync(CancellationToken cancellation)
+    {
+        var keeper = new LogKeeper(cluster, location, _log, _options, _keepFor);
+        while (true)
+        {
+            var error = "";
+            try
+            {
+                await keeper.TendAsync(NoteRestorable, cancellation);
+            }
+            catch (TikvException e)
+            {
+                error = $"cannot make or delete a full backup: {e.Message}";
+            }
+
+            Report(progress => progress.Error = error);
+            await Task.Delay(error.Length > 0 ? _retryInterval : Period, cancellation);
+        }
+    }
+
+    private void Report(Action<FeedProgress> change)
+    {
+        lock (_gate)
+        {
+            change(_progress);
+            // A full backup is of use only once the log has reached it.
+            var restorableFrom = _progress.RestorableFrom <= _progress.Checkpoint ? _progress.RestorableFrom : 0;
+            report(new FeedProgress(_progress) { RestorableFrom = restorableFrom });
+        }
+    }
+}

@@ -1,0 +1,101 @@
+using TiKvActors.Backup.Format;
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup.Logs;
+
+/// <summary>Finds the full backup and the log that lead to a timestamp, and replays them.</summary>
+internal static class PointInTime
+{
+    /// <summary>Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> stands for.</summary>
+    /// <exception cref="BackupNotFoundException">No log covers the timestamp.</exception>
+    public static async Task<T> UseAsync<T>(
+        BackupLocation location, RestoreOptions options, Func<IRowFiles, Manifest, Task<T>> use, CancellationToken cancellation)
+    {
+        if (!options.Kinds.HasFlag(KeyKinds.Transactional))
+            throw new InvalidRequestException("a log has no raw keys: restore those from a full backup");
+        var (name, backup, timestamp) = Choose(location, await location.ReadLogsAsync(cancellation), options);
+        options.OnNotice?.Invoke(
+            $"replaying log {name} on backup {backup.Name}, up to {RestoreWindow.TimeOf(timestamp)} (timestamp {timestamp})");
+        var (full, log) = (location.FilesOf(backup.Name, options.Key), location.LogOf(name, options.Key));
+        var (_, saved) = await full.ReadCompleteAsync(cancellation);
+        var all = (await log.ReadSegmentsAsync(cancellation)).Segments;
+        var segments = all.FindAll(s => s.To >= backup.Timestamp && s.From <= timestamp);
+        if (new LogHistory(name, segments, [], [backup]).FindBase(timestamp) is null)
+            throw new BackupNotFoundException($"a part of log {log} has just been deleted");
+
+        var folder = options.TemporaryFolder ?? Path.GetTempPath();
+        try
+        {
+            using var changes = new LastChanges(backup.Timestamp, timestamp, folder);
+            await ReadAsync(log, log.DataFilesOf(segments, backup.Timestamp), changes, options.Progress, cancellation);
+            using var replayed = new ReplayedBackup(full, timestamp, changes, folder);
+            var last = segments.First(segment => segment.To >= timestamp).Manifest;
+            var ranges = last.Content!.Sections.Select(s => s.Range)
+                .Where(range => options.Keyspace is null || range.Keyspace == options.Keyspace);
+            var sections = await replayed.ReplayAsync(saved, ranges, new TransferMeter(options.Progress, "replay", 0), cancellation);
+            var summary = last.Summary with
+            {
+                Timestamp = timestamp,
+                // Applications may have kept timestamps from after the time that is restored.
+                EndTimestamp = all.Max(segment => segment.To),
+                Keys = sections.Sum(section => section.Sum().Keys),
+                Bytes = sections.Sum(section => section.Sum().Bytes),
+            };
+            return await use(replayed, last with { Summary = summary, Content = last.Content with { Sections = sections } });
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new BackupException($"cannot sort the log in {folder} ({e.Message}): choose another RestoreOptions.TemporaryFolder", e);
+        }
+    }
+
+    private static (string Log, BackupInfo Backup, ulong Timestamp) Choose(
+        BackupLocation location, List<LogHistory> logs, RestoreOptions options)
+    {
+        if (options.Name is { } name)
+            logs = LogFiles.IsName(name)
+                ? logs.FindAll(log => log.Name == name)
+                : logs.ConvertAll(log => log with { Backups = [.. log.Backups.Where(b => b.Name == name)] });
+        if (options.Keyspace is { } keyspace)
+            logs = logs.FindAll(log => Jobs.BackupPlan.Covers(log.ToInfo().Scope, $"keyspace {keyspace}"));
+        var windows = logs.SelectMany(log => log.Windows()).ToList();
+        var problems = string.Concat(logs.SelectMany(log => log.Problems).Take(1).Select(problem => $". {problem}"));
+        if (windows.Count == 0)
+            throw new BackupNotFoundException($"{location} has no such log, or no full backup for it{problems}");
+
+        var isLatest = options.ToTimestamp == ulong.MaxValue;
+        var timestamp = isLatest ? logs.SelectMany(log => log.Segments).Max(segment => segment.To) : options.ToTimestamp!.Value;
+        var found = logs.FindAll(log => log.FindBase(timestamp) is not null);
+        logs.RemoveAll(log => log.Segments.Count == 0);
+        if ((isLatest ? logs : found).DistinctBy(log => log.ToInfo().ClusterId).Count() > 1
+            || (options is { Name: null, Keyspace: null } ? logs : found).DistinctBy(log => log.ToInfo().Scope).Count() > 1)
+        {
+            var names = string.Join(", ", logs.Select(log => log.Name));
+            throw new InvalidRequestException($"{location} has logs of different clusters or keyspaces: give the name of one ({names})");
+        }
+
+        // Taking an earlier time in silence would lose data.
+        if (found.Count == 0 || (isLatest && problems.Length > 0))
+        {
+            throw new BackupNotFoundException(
+                $"{(isLatest ? "the end of the log" : RestoreWindow.TimeOf(timestamp))} can't be restored, "
+                    + $"only {string.Join(", and ", windows)}{problems}"
+                    + (!isLatest && timestamp > windows.Max(window => window.To) ? ". A running feed extends its log every 10 s" : ""));
+        }
+
+        return (found[^1].Name, found[^1].FindBase(timestamp)!, timestamp);
+    }
+
+    private static Task ReadAsync(
+        LogFiles log, List<DataFile> files, LastChanges changes, IProgress<TransferProgress>? progress, CancellationToken cancellation)
+    {
+        var meter = new TransferMeter(progress, "read log", files.Sum(file => file.Rows.Bytes));
+        return Concurrently.ForEachAsync(files.ToAsyncEnumerable(), 2 * BackupFiles.Parallelism, async (file, token) =>
+        {
+            var rows = await log.Rows.ReadRowsAsync(file, token);
+            lock (changes)
+                changes.Add(rows.Span);
+            meter.Add(file.Rows.Keys, file.Rows.Bytes);
+        }, cancellation);
+    }
+}

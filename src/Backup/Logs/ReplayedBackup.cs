@@ -1,0 +1,157 @@
+using System.Buffers;
+using Google.Protobuf;
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Imports;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Rows;
+
+namespace TiKvActors.Backup.Logs;
+
+/// <summary>
+/// The full backup that would have been made at a timestamp. Where nothing has changed, its files are those of an earlier backup. The
+/// others are merged from these and from the log's last changes whenever they are read, so only the changes need temporary space.
+/// </summary>
+internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChanges changes, string folder) : IRowFiles, IDisposable
+{
+    /// <summary>The rows of a full backup's file within a range, and the place of their changes in the temporary file.</summary>
+    /// <param name="Prefix">What the keys in the file lack.</param>
+    private sealed record Recipe(RowRange Range, DataFile? File, ByteString Prefix, long Offset = 0, int Length = 0);
+
+    private readonly FileStream _changeFile = TemporaryFile.Create(folder);
+    private readonly Dictionary<string, Recipe> _recipes = [];
+
+    public string Name => $"{full.Name} with its log up to {RestoreWindow.TimeOf(timestamp)}";
+
+    /// <summary>Returns the sections that ranges have at the timestamp. Must end before other calls.</summary>
+    /// <param name="saved">The content of the full backup, which covers the ranges.</param>
+    public async Task<List<Section>> ReplayAsync(
+        Content saved, IEnumerable<RowRange> ranges, TransferMeter meter, CancellationToken cancellation)
+    {
+        var sections = new List<Section>();
+        using var sorted = changes.Sorted().GetEnumerator();
+        var hasChange = sorted.MoveNext();
+        var rows = new ArrayBufferWriter<byte>();
+        foreach (var range in ranges.OrderBy(range => range.Start, Comparer<ByteString>.Create(KeyRanges.Compare)))
+        {
+            var parts = new List<Part>();
+            foreach (var (whole, recipe) in Divide(saved, range))
+            {
+                for (var rest = recipe.Range; rest is not null; rest = rest.After(parts[^1].End))
+                {
+                    var piece = recipe with { Range = TakeChanges(rest) };
+                    var isUnchanged = rows.WrittenCount == 0 && changes.ErasuresIn(rest).Count == 0
+                        && (whole.Prefix, whole.Start, whole.End) == (rest.Prefix, rest.Start, rest.End);
+                    var file = isUnchanged ? recipe.File : await AddAsync(piece, rows.WrittenMemory, cancellation);
+                    parts.Add(new Part(piece.Range.Start, piece.Range.End, file));
+                    meter.Add(file?.Rows.Keys ?? 0, file?.Rows.Bytes ?? 0);
+                }
+            }
+
+            sections.Add(new Section(range, parts));
+        }
+
+        return sections;
+
+        // Fills `rows` with the first changes in a range, and returns the part of the range that they cover.
+        RowRange TakeChanges(RowRange range)
+        {
+            rows.ResetWrittenCount();
+            for (; hasChange && RegionKeys.Contains([], range.End.Span, sorted.Current.Key); hasChange = sorted.MoveNext())
+            {
+                var (key, value, commitTs) = sorted.Current;
+                if (rows.WrittenCount >= BackupFiles.FileBytes)
+                    return range with { End = ByteString.CopyFrom(key) };
+                if (key.SequenceCompareTo(range.Start.Span) >= 0)
+                    PackedRow.Write(rows, key, value, commitTs);
+            }
+
+            return range;
+        }
+    }
+
+    public async Task<ReadOnlyMemory<byte>> ReadRowsAsync(DataFile file, CancellationToken cancellation)
+    {
+        if (!_recipes.TryGetValue(file.Name, out var recipe))
+            return await full.ReadRowsAsync(file, cancellation);
+        var changed = new byte[recipe.Length];
+        lock (_changeFile)
+        {
+            _changeFile.Position = recipe.Offset;
+            _changeFile.ReadExactly(changed);
+        }
+
+        return await MergeAsync(recipe, changed, cancellation);
+    }
+
+    /// <summary>Checks the files that the replay has not read.</summary>
+    public Task VerifyAsync(IReadOnlyList<DataFile> files, IProgress<TransferProgress>? progress, CancellationToken cancellation) =>
+        full.VerifyAsync([.. files.Where(file => !_recipes.ContainsKey(file.Name))], progress, cancellation);
+
+    public override string ToString() => Name;
+
+    public void Dispose() => _changeFile.Dispose();
+
+    /// <summary>Divides a range at the borders of the full backup's parts. A later keyspace lies within a part of another prefix.</summary>
+    private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) => (
+        from section in saved.Sections
+        where section.Range.Kind == KeyKind.Transactional
+        from part in section.Parts
+        where section.RangeOf(part).Overlaps(range)
+        let shared = range with { Start = KeyRanges.MaxStart(range.Start, part.Start), End = KeyRanges.MinEnd(range.End, part.End) }
+        select (Whole: section.RangeOf(part), Recipe: new Recipe(shared, part.File, section.Range.Prefix)))
+        .OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare))
+        .DefaultIfEmpty((range, new Recipe(range, null, range.Prefix)));
+
+    /// <returns>Null if no row is left.</returns>
+    private async Task<DataFile?> AddAsync(Recipe recipe, ReadOnlyMemory<byte> changed, CancellationToken cancellation)
+    {
+        var sum = RowSum.Of((await MergeAsync(recipe, changed, cancellation)).Span);
+        if (sum.Keys == 0)
+            return null;
+        // A restore that is repeated gets the same names, and so resumes.
+        var name = $"{_recipes.Count}-{sum.Checksum:x16}";
+        _recipes.Add(name, recipe with { Offset = _changeFile.Position, Length = changed.Length });
+        await _changeFile.WriteAsync(changed, cancellation);
+        return new DataFile(name, 0, ByteString.Empty, sum);
+    }
+
+    private async Task<ReadOnlyMemory<byte>> MergeAsync(Recipe recipe, ReadOnlyMemory<byte> changed, CancellationToken cancellation) =>
+        Merge(recipe, (recipe.File is null ? default : await full.ReadRowsAsync(recipe.File, cancellation)).Span, changed.Span);
+
+    private ReadOnlyMemory<byte> Merge(Recipe recipe, ReadOnlySpan<byte> saved, ReadOnlySpan<byte> changed)
+    {
+        var (range, erasures, merged) = (recipe.Range, changes.ErasuresIn(recipe.Range), new ArrayBufferWriter<byte>());
+        var next = PackedRow.All(changed);
+        var hasChange = next.MoveNext();
+        foreach (var row in PackedRow.All(saved))
+        {
+            byte[] key = [.. recipe.Prefix.Span, .. row.Key];
+            for (; hasChange && next.Current.Key.SequenceCompareTo(key) < 0; hasChange = next.MoveNext())
+                Apply(new LogRow(next.Current));
+            if (!(hasChange && next.Current.Key.SequenceEqual(key)) && RegionKeys.Contains(range.Start.Span, range.End.Span, key))
+                Put(key, row.Value, commitTs: 0);
+        }
+
+        for (; hasChange; hasChange = next.MoveNext())
+            Apply(new LogRow(next.Current));
+        return merged.WrittenMemory;
+
+        void Apply(LogRow change)
+        {
+            if (change.Kind == LogRow.Put)
+                Put(change.Key, change.Value, change.CommitTs);
+        }
+
+        void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, ulong commitTs)
+        {
+            foreach (var erased in erasures)
+            {
+                if (erased.Ts >= commitTs && RegionKeys.Contains(erased.Start.Span, erased.End.Span, key))
+                    return;
+            }
+
+            PackedRow.Write(merged, key[range.Prefix.Length..], value, livesUntil: 0);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Client;
+
+/// <summary>A named feed, which writes the changes of transactional keys to the storage of backups.</summary>
+public sealed record Feed
+{
+    /// <summary>The name: 1 to 40 letters, digits, hyphens and underscores.</summary>
+    public required string Name { get; init; }
+
+    /// <inheritdoc cref="BackupSchedule.Location"/>
+    public required string Location { get; init; }
+
+    /// <inheritdoc cref="BackupSchedule.Keyspace"/>
+    public string? Keyspace { get; init; }
+
+    /// <summary>How far back restores can go, at least. The feed makes a full backup this often, and deletes what is older.</summary>
+    public TimeSpan KeepFor { get; init; } = TimeSpan.FromDays(7);
+
+    /// <summary>The lag up to which the feed holds garbage collection back. Beyond it, the log may get a gap.</summary>
+    public TimeSpan MaxGcLag { get; init; } = TimeSpan.FromDays(1);
+
+    /// <inheritdoc cref="BackupSchedule.KeyFile"/>
+    public string? KeyFile { get; init; }
+
+    /// <inheritdoc cref="BackupSchedule.KeyVariable"/>
+    public string? KeyVariable { get; init; }
+}
+
+/// <summary>What a feed is doing.</summary>
+public enum FeedState
+{
+    /// <summary>The feed is making the full backup that its log needs.</summary>
+    Starting,
+
+    /// <summary>The feed writes its log.</summary>
+    Running,
+
+    /// <summary>The feed has an error, and keeps trying.</summary>
+    Failing,
+
+    /// <summary>An administrator has paused the feed.</summary>
+    Paused,
+}
+
+/// <summary>The state of a feed. Immutable.</summary>
+public sealed class FeedInfo
+{
+    private readonly FeedStatus _status;
+
+    internal FeedInfo(FeedStatus status) => _status = status;
+
+    /// <summary>What was asked for.</summary>
+    public Feed Feed => new()
+    {
+        Name = Spec.Name,
+        Location = Spec.Location,
+        Keyspace = OrNull(Spec.Keyspace),
+        KeepFor = TimeSpan.FromMilliseconds(Spec.KeepMillis),
+        MaxGcLag = TimeSpan.FromMilliseconds(Spec.MaxGcLagMillis),
+        KeyFile = OrNull(Spec.KeyFile),
+        KeyVariable = OrNull(Spec.KeyVariable),
+    };
+
+    /// <summary>What the feed is doing.</summary>
+    public FeedState State => (FeedState)_status.State;
+
+    /// <summary>The timestamp up to which the storage has all changes; 0 until the feed has begun.</summary>
+    public ulong Checkpoint => Progress.Checkpoint;
+
+    /// <summary>The age of the checkpoint, or of the feed if it has none.</summary>
+    public TimeSpan Lag => TimeSpan.FromMilliseconds(_status.LagMillis);
+
+    /// <summary>Every timestamp from this one up to the checkpoint can be restored. 0 while the log lacks a full backup.</summary>
+    public ulong RestorableFrom => Progress.RestorableFrom;
+
+    /// <summary>What holds the checkpoint back; null if nothing does.</summary>
+    public string? WaitingFor => OrNull(Progress.WaitingFor);
+
+    /// <summary>Why the feed fails; otherwise null.</summary>
+    public string? Error => OrNull(Progress.Error);
+
+    /// <summary>Why the log has a gap before <see cref="RestorableFrom"/>; null if it has none within <see cref="Feed.KeepFor"/>.</summary>
+    public string? GapReason => OrNull(Progress.GapReason);
+
+    private FeedSpec Spec => _status.Record.Spec;
+
+    private FeedProgress Progress => _status.Record.Progress;
+
+    private static string? OrNull(string text) => text.Length == 0 ? null : text;
+}

@@ -1,0 +1,103 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Client.Watches;
+
+/// <summary>A part of a watch's range, in request keys, which has one subscription at a time. Its progress outlasts the regions.</summary>
+internal sealed class WatchSpan(ByteString start, ByteString end)
+{
+    public ByteString Start => start;
+
+    public ByteString End { get; set; } = end;
+
+    /// <summary>All changes up to this timestamp were received.</summary>
+    public ulong ResolvedTs { get; set; }
+
+    /// <summary>The timestamp of the last range deletion that was received.</summary>
+    public ulong ErasureTs { get; set; }
+
+    /// <summary>Whether the next raw rows follow a gap.</summary>
+    public bool NeedsReset { get; set; }
+
+    public SpanState State { get; set; }
+
+    /// <summary>The number of subscriptions that have ended since the last one that became live.</summary>
+    public int Failures { get; set; }
+
+    /// <summary>What has held the span up since its last progress.</summary>
+    public string? Obstacle { get; set; }
+}
+
+internal enum SpanState
+{
+    Unsubscribed,
+
+    /// <summary>The store has not answered yet.</summary>
+    Requested,
+    CatchingUp,
+    Live,
+
+    /// <summary>Other spans have taken its keys over.</summary>
+    Gone,
+}
+
+/// <summary>Divides the ranges of a watch into spans that follow the borders of regions.</summary>
+internal sealed class WatchSpans
+{
+    private readonly Dictionary<ByteString, WatchSpan> _byStart = [];
+    private readonly Queue<WatchSpan> _idle = [];
+
+    public Dictionary<ByteString, WatchSpan>.ValueCollection All => _byStart.Values;
+
+    /// <summary>Replaces all spans.</summary>
+    public void Reset(IEnumerable<(ByteString Start, ByteString End)> ranges, ulong resolvedTs)
+    {
+        foreach (var span in All)
+            span.State = SpanState.Gone;
+        _byStart.Clear();
+        foreach (var (start, end) in ranges)
+            Release(_byStart[start] = new WatchSpan(start, end) { ResolvedTs = resolvedTs });
+    }
+
+    /// <summary>Returns a span that needs a subscription, once; null if there is none.</summary>
+    public WatchSpan? TakeIdle()
+    {
+        while (_idle.TryDequeue(out var span))
+        {
+            if (span.State != SpanState.Gone)
+                return span;
+        }
+
+        return null;
+    }
+
+    /// <summary>Notes that a span needs a new subscription.</summary>
+    public void Release(WatchSpan span)
+    {
+        span.State = SpanState.Unsubscribed;
+        _idle.Enqueue(span);
+    }
+
+    /// <summary>Cuts a span at the end of its region, or lets it take over the following spans there that have no subscription.</summary>
+    public void Fit(WatchSpan span, ByteString regionEnd)
+    {
+        if (RegionKeys.CompareEnds(span.End.Span, regionEnd.Span) > 0)
+        {
+            var rest = new WatchSpan(regionEnd, span.End) { ResolvedTs = span.ResolvedTs, ErasureTs = span.ErasureTs };
+            (rest.NeedsReset, span.End) = (span.NeedsReset, regionEnd);
+            Release(_byStart[regionEnd] = rest);
+        }
+
+        // Going back before a range deletion would lose the history.
+        while (!span.End.IsEmpty && _byStart.GetValueOrDefault(span.End) is { State: SpanState.Unsubscribed } next
+            && RegionKeys.CompareEnds(next.End.Span, regionEnd.Span) <= 0
+            && Math.Max(span.ErasureTs, next.ErasureTs) <= Math.Min(span.ResolvedTs, next.ResolvedTs))
+        {
+            _byStart.Remove(next.Start);
+            next.State = SpanState.Gone;
+            (span.End, span.ResolvedTs) = (next.End, Math.Min(span.ResolvedTs, next.ResolvedTs));
+            span.ErasureTs = Math.Max(span.ErasureTs, next.ErasureTs);
+            span.NeedsReset |= next.NeedsReset;
+        }
+    }
+}

@@ -1,0 +1,28 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Cdcpb;
+using TiKvActors.Protocol.Metapb;
+
+namespace TiKvActors.Feeds;
+
+/// <summary>Creates the errors that end subscriptions.</summary>
+internal static class FeedErrors
+{
+    public static Error NotLeader(ulong regionId) => new() { NotLeader = new() { RegionId = regionId } };
+
+    public static Error RegionNotFound(ulong regionId) => new() { RegionNotFound = new() { RegionId = regionId } };
+
+    public static Error EpochNotMatch(Region current) => new() { EpochNotMatch = new() { CurrentRegions = { current } } };
+
+    public static Error Congested(ulong regionId) => new() { Congested = new() { RegionId = regionId } };
+
+    public static Error Busy(string reason) => new() { ServerIsBusy = new() { Reason = reason } };
+
+    public static Error Collected(ulong safePoint)
+    {
+        var time = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)safePoint));
+        return new() { HistoryLost = $"old versions were removed up to {time:u} (timestamp {safePoint}, the region's safe point)" };
+    }
+
+    public static Error Erased(ulong timestamp) =>
+        new() { HistoryLost = $"a range of keys was deleted with all its versions at timestamp {timestamp}" };
+}

@@ -1,0 +1,55 @@
+namespace TiKvActors.Regions.Scheduler;
+
+/// <summary>
+/// The range deletions that have latched their range and are not applied yet. Each gets a timestamp that PD issues after that, and the
+/// region's safe timestamp stands still meanwhile. So a deletion is ordered among the commits as a transaction would be.
+/// </summary>
+internal sealed class PendingErasures
+{
+    private static readonly TimeSpan _timestampTimeout = TimeSpan.FromSeconds(1);
+
+    private readonly List<EraseRequest> _all = [];
+    private readonly Queue<EraseRequest> _unstamped = [];
+    private TimeSpan? _waitingSince;
+
+    public bool IsEmpty => _all.Count == 0;
+
+    public bool HasUnstamped => _unstamped.Count > 0;
+
+    /// <summary>The deletions that are in the open batch or in the log.</summary>
+    public IEnumerable<EraseRequest> Proposed => _all.Except(_unstamped);
+
+    public void Add(EraseRequest request)
+    {
+        _all.Add(request);
+        _unstamped.Enqueue(request);
+    }
+
+    /// <summary>Notes that a deletion was applied or has failed.</summary>
+    public void Remove(EraseRequest request) => _all.Remove(request);
+
+    /// <summary>Returns the first deletion that waits for a timestamp; null if there is none. It stays pending.</summary>
+    public EraseRequest? TakeNextUnstamped()
+    {
+        _waitingSince = null;
+        return _unstamped.TryDequeue(out var next) ? next : null;
+    }
+
+    /// <summary>Returns the deletions that wait for a timestamp, if PD has been silent for too long. They stay pending.</summary>
+    public IReadOnlyList<EraseRequest> TakeExpired(TimeSpan now) =>
+        HasUnstamped && now - (_waitingSince ??= now) >= _timestampTimeout ? TakeUnstamped() : [];
+
+    public void Clear()
+    {
+        _all.Clear();
+        TakeUnstamped();
+    }
+
+    private EraseRequest[] TakeUnstamped()
+    {
+        var taken = _unstamped.ToArray();
+        _unstamped.Clear();
+        _waitingSince = null;
+        return taken;
+    }
+}

@@ -1,0 +1,80 @@
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Tests.Shared;
+
+namespace TiKvActors.Regions.Tests.Peers;
+
+/// <summary>Tests how range deletions get their place among commits and reads.</summary>
+public sealed class ErasureTests
+{
+    private readonly PeerCluster _cluster = new(1);
+    private readonly PeerCluster.Replica _leader;
+
+    public ErasureTests() => _leader = _cluster.Elect();
+
+    [Fact]
+    public void Snapshots_are_neither_read_nor_declared_safe_until_the_deletion_is_applied()
+    {
+        _cluster.Submit(_leader, new TestErasure(_leader, "a", "m"));
+        _leader.HoldApply = true;
+        Issue(1000);
+        Assert.Equal(RegionErrorKind.ReadIndexNotReady, ReadAt(1001).Kind);
+        Assert.Null(_leader.Peer.Scheduler.Resolve(1001));
+
+        _leader.HoldApply = false;
+        _cluster.Tick();
+        Assert.True(ReadAt(1001) is { IsSettled: true, Error: null });
+        Assert.Equal(1001ul, _leader.Peer.Scheduler.Resolve(1001));
+    }
+
+    [Fact]
+    public void Deletions_do_not_share_a_timestamp()
+    {
+        TestErasure[] erasures = [new(_leader, "a", "m"), new(_leader, "n", "z")];
+        _cluster.Submit(_leader, erasures);
+        Issue(1000);
+        Issue(1001);
+        Assert.Equal([1000ul, 1001ul], erasures.Select(erasure => erasure.Outcome.Result).Cast<ulong>());
+    }
+
+    [Fact]
+    public void Deletion_is_refused_while_PD_is_silent()
+    {
+        var erasure = new TestErasure(_leader, "a", "m");
+        _cluster.Submit(_leader, erasure);
+        _cluster.Tick(20);
+        Assert.Equal(RegionErrorKind.ServerIsBusy, erasure.Outcome.Kind);
+        Assert.True(ReadAt(1001) is { IsSettled: true, Error: null });
+    }
+
+    private void Issue(ulong timestamp)
+    {
+        _leader.Peer.Scheduler.TimestampIssued(_leader.Peer.Term, timestamp, _cluster.Now);
+        _cluster.Tick();
+    }
+
+    private Outcome ReadAt(ulong timestamp)
+    {
+        var read = new TestRead(_leader.Context(), TimeSpan.MaxValue, "k", timestamp);
+        _cluster.Submit(_leader, read);
+        return read.Outcome;
+    }
+
+    private sealed class TestErasure(PeerCluster.Replica at, string start, string end) : EraseRequest(at.Context(), TimeSpan.MaxValue)
+    {
+        private readonly DeleteRangeRequest _range = new() { Cf = "write", StartKey = Requests.Bytes(start), EndKey = Requests.Bytes(end) };
+
+        public Outcome Outcome { get; } = new();
+
+        public override IReadOnlyList<Request> Mutations => [new Request { CmdType = CmdType.DeleteRange, DeleteRange = _range }];
+
+        public override int Bytes => 0;
+
+        public override void Stamp(ulong timestamp) => _range.CommitTs = timestamp;
+
+        public override void Succeed() => Outcome.Set(null, _range.CommitTs);
+
+        public override void Fail(Error error) => Outcome.Set(error);
+    }
+}
