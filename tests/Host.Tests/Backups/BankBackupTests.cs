@@ -42,6 +42,10 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         var load = Task.WhenAll(TransferAsync(client, stop.Token), TransferAsync(client, stop.Token));
 
         await client.Admin.SplitRegionsAsync([Key(200), Key(400), Key(600), Key(800)], KeyKind.Transactional);
+        // Regions that PD learns of later would hide the merges from ShuffleAsync.
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.ListRegionsAsync()).Count(r => r.Region.StartKey.Span.IndexOf("acc"u8) >= 0) == 4,
+            "PD knows the new regions");
         await ShuffleAsync(cluster);
         await cluster[cluster.NodeAt((await cluster.ShowAsync(0)).Pd)].KillAsync();
         await TransfersGoOnAsync();
@@ -140,7 +144,8 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await cluster.RunAsync("ctl", "scheduler", "add", "shuffle-leader");
         await Eventually.TrueAsync(async () => (await client.Admin.ListRegionsAsync()).Any(HasAnotherLeader), "a leader moves");
         await cluster.RunAsync("ctl", "scheduler", "add", "random-merge");
-        await Eventually.TrueAsync(async () => (await client.Admin.ListRegionsAsync()).Count < before.Count - 2, "regions merge");
+        await Eventually.TrueAsync(
+            async () => before.Keys.Except((await client.Admin.ListRegionsAsync()).Select(r => r.Region.Id)).Count() > 2, "regions merge");
 
         bool HasAnotherLeader(RegionInfo now) =>
             now.Leader is not null && before.GetValueOrDefault(now.Region.Id) is { } old && old.Id != now.Leader.Id;
