@@ -252,6 +252,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// </summary>
     public bool MayEndEarly(RegionRequest request) => request switch
     {
+        EraseRequest => false,
         WriteRequest write => !ChangesLocks(write),
         LatchedRequest latched => _latched.TryGetValue(latched, out var state) && state is { Proposed: not null, Replaced.Count: 0 },
         _ => false,

@@ -24,7 +24,7 @@ public sealed class ErasureTests
 
         _leader.HoldApply = false;
         _cluster.Tick();
-        Assert.True(ReadAt(1001) is { IsSettled: true, Error: null });
+        Assert.Null(ReadAt(1001).Error);
         Assert.Equal(1001ul, _leader.Peer.Scheduler.Resolve(1001));
     }
 
@@ -45,7 +45,7 @@ public sealed class ErasureTests
         _cluster.Submit(_leader, erasure);
         _cluster.Tick(20);
         Assert.Equal(RegionErrorKind.ServerIsBusy, erasure.Outcome.Kind);
-        Assert.True(ReadAt(1001) is { IsSettled: true, Error: null });
+        Assert.Null(ReadAt(1001).Error);
     }
 
     private void Issue(ulong timestamp)
@@ -58,6 +58,7 @@ public sealed class ErasureTests
     {
         var read = new TestRead(_leader.Context(), TimeSpan.MaxValue, "k", timestamp);
         _cluster.Submit(_leader, read);
+        Assert.True(read.Outcome.IsSettled);
         return read.Outcome;
     }
 
