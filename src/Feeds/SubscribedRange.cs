@@ -28,7 +28,7 @@ internal static class SubscribedRange
     {
         var isRaw = request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv;
         var (start, end) = (region.StartKey, region.EndKey);
-        // As in TiKV, bounds that can't be decoded stand for the whole region.
+        // A subscription whose bounds can't be decoded covers the whole region, as in TiKV.
         if ((isRaw && mode != APIVersion.V2) || (IsEncoded(request.StartKey) && IsEncoded(request.EndKey)))
             (start, end) = (KeyRanges.MaxStart(start, request.StartKey), KeyRanges.MinEnd(end, request.EndKey));
         if (isRaw && mode == APIVersion.V2)

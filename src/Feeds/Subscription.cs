@@ -122,7 +122,7 @@ internal sealed class Subscription(ChangeDataRequest request, RegionFeed feed, W
     {
         var held = EndScan();
         window.Add(this, new Row { Type = Event.Types.LogType.Initialized });
-        // With this timestamp the scan was not in vain, even if the subscription has to begin again.
+        // The client gets the timestamp that the scan covers, so that a later subscription can resume from there.
         if (!IsRaw && _resolvedAtScan > _resolved)
             window.Add(Id, new Event { ResolvedTs = _resolved = _resolvedAtScan });
         if (held is null)

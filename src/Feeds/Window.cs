@@ -4,7 +4,7 @@ namespace TiKvActors.Feeds;
 
 /// <summary>
 /// The subscriptions of one watcher on a stream, and their queued events. A watcher that is slow fills only its own window, so it doesn't
-/// hold up the others on the stream. Its subscriptions catch up one at a time.
+/// delay other watchers on the stream. A window's subscriptions catch up one at a time.
 /// </summary>
 /// <param name="id">0 for a client that doesn't say what it has processed.</param>
 internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)

@@ -160,7 +160,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         var (expired, now) = (new List<LockInfo>(), _services.PdTime.Milliseconds);
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);
-        // The locks of one large transaction that is alive must not hide the others.
+        // Each transaction gets at most half of the list, so a large live one leaves room for the locks of dead ones.
         var counts = new Dictionary<ulong, int>();
         foreach (var region in _services.HasTransactions ? regions : [])
         {

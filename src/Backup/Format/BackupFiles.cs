@@ -141,7 +141,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     public async Task<DataFile> WriteRowsAsync(string file, ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
     {
-        // In a node, the caller may be on a socket's I/O thread, which compressing a file would block for too long.
+        // Compression moves to the thread pool, because the caller may run on a socket's I/O thread.
         await Task.Yield();
         var buffer = ArrayPool<byte>.Shared.Rent(Compressor.GetCompressBound(rows.Length));
         ReadOnlyMemory<byte> stored;

@@ -105,7 +105,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public async Task TrimAsync(IReadOnlyList<LogSegment> segments, ulong timestamp, CancellationToken cancellation)
     {
         var first = segments.Where(s => s.To >= timestamp).Select(s => s.From).Append(timestamp).Min();
-        // By their names, so that damaged segments are deleted, too.
+        // Segments are chosen by the timestamps in their file names, so that unreadable ones are deleted, too.
         await DeleteAsync(name, (await ListAsync(name, cancellation)).Where(file => TimestampOf(file) < first), cancellation);
         await DeleteAsync(Rows.Name, (await ListAsync(Rows.Name, cancellation)).Where(file => TimestampOf(file) <= first), cancellation);
     }

@@ -21,7 +21,7 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
         if (history.Stretches() is not [.., var current])
             throw new BackupException($"log {log} was deleted while it was written");
 
-        // By the log's own time, so that a log that lags keeps its length.
+        // Retention counts back from the end of the log, not from now, so that a lagging log keeps its length.
         var oldest = current.To - Math.Min(current.To, (ulong)TimestampLayout.Compose((long)keepFor.TotalMilliseconds, 0));
         if (own.LastOrDefault(b => b.State == BackupState.Complete && b.Timestamp <= oldest) is { Timestamp: var first })
         {

@@ -35,7 +35,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     {
         while (state.Spans.TakeIdle() is { } span)
         {
-            // With the known borders, the leaders of many regions are searched at the same time.
+            // Dividing the range at known region borders lets the watch look for all their leaders at once.
             if (router.Cache.Find(span.Start) is { } known)
                 state.Spans.Fit(span, known.End);
             _ = FindLeaderAsync(span, span.Failures);
