@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -59,10 +60,10 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
 
     /// <summary>Removes the locks of decided transactions.</summary>
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back.</param>
-    /// <returns>A lock that could not be removed, because its transaction is alive; null if there is none.</returns>
-    public async Task<LockInfo?> ClearAsync(ILockRequests requests, IReadOnlyList<LockInfo> locks, ulong now)
+    /// <returns>The locks that could not be removed, because their transactions are alive.</returns>
+    public async Task<IReadOnlyCollection<LockInfo>> ClearAsync(ILockRequests requests, IReadOnlyList<LockInfo> locks, ulong now)
     {
-        LockInfo? inTheWay = null;
+        var alive = new ConcurrentQueue<LockInfo>();
         // Check pessimistic and prewritten locks of a transaction separately: that a pessimistic lock can be removed says nothing about the
         // prewritten ones.
         await ForEachAsync(locks.GroupBy(l => (l.LockVersion, l.PrimaryLock, l.LockType == Op.PessimisticLock)), async ofOne =>
@@ -71,9 +72,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             if (status.IsDecided)
                 await ResolveAsync(requests, [.. ofOne], status).ConfigureAwait(false);
             else
-                inTheWay = ofOne.First();
+                ofOne.ToList().ForEach(alive.Enqueue);
         }).ConfigureAwait(false);
-        return inTheWay;
+        return alive;
     }
 
     /// <summary>Returns the state of the transaction that holds a lock.</summary>

@@ -66,9 +66,10 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
 
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back; with 2^64-1, also those whose locks
     /// have not.</param>
-    /// <returns>A lock of a transaction that is alive; null if there is none.</returns>
+    /// <returns>The number of locks that were removed. The others belong to transactions that are alive.</returns>
     /// <exception cref="RegionCallException">A region failed; some locks are left.</exception>
-    public Task<LockInfo?> ResolveAsync(IReadOnlyList<LockInfo> locks, ulong now) => _transactions.ClearAsync(this, locks, now);
+    public async Task<int> ResolveAsync(IReadOnlyList<LockInfo> locks, ulong now) =>
+        locks.Count - (await _transactions.ClearAsync(this, locks, now)).Count;
 
     Task<T> ILockRequests.SendAsync<T>(ByteString key, Func<IRegionRequest> build) =>
         regions.AskAsync<T>(RegionKeys.FromTxnKey(key), ContextFor(key), _ => build());

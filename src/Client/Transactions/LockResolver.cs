@@ -52,7 +52,7 @@ internal sealed class LockResolver
     public async Task<LockInfo?> ClearAsync(Call call, IReadOnlyList<LockInfo> locks)
     {
         var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
-        var inTheWay = await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false);
+        var inTheWay = (await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false)).FirstOrDefault();
         NoteLock(call, inTheWay ?? locks[0]);
         return inTheWay;
     }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Diagnostics;
 using TiKvActors.Backup;
+using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -109,9 +110,9 @@ internal sealed class BackupCommand
         {
             _flags.Location, _flags.Name, _flags.KeyFile, _flags.KeyVariable,
         },
-        async (parsed, location, _, cancellation) =>
+        async (parsed, location, display, cancellation) =>
         {
-            var (name, logs) = await ChooseAsync(parsed, location, cancellation);
+            var (name, logs) = await ChooseAsync(parsed, location, display, cancellation);
             if (name is not null)
                 Printer(parsed).Show(await location.GetAsync(name, _flags.ReadKey(parsed), cancellation));
             Printer(parsed).Logs(logs);
@@ -125,7 +126,7 @@ internal sealed class BackupCommand
         },
         async (parsed, location, display, cancellation) =>
         {
-            var (name, logs) = await ChooseAsync(parsed, location, cancellation);
+            var (name, logs) = await ChooseAsync(parsed, location, display, cancellation);
             foreach (var log in logs)
             {
                 await location.VerifyLogAsync(log.Name, _flags.ReadKey(parsed), display, cancellation);
@@ -174,17 +175,22 @@ internal sealed class BackupCommand
                     : throw new CommandException(ExitCode.NotFound, $"{location} has no backup {parsed.GetValue(name)}")));
     }
 
-    /// <summary>Returns the backup or the log that is named, or else the newest backup and all logs.</summary>
+    /// <summary>Returns the backup or the log that is named, or else the backup that a restore would take, and all logs.</summary>
     private async Task<(string? Backup, IReadOnlyList<BackupLogInfo> Logs)> ChooseAsync(
-        ParseResult parsed, BackupLocation location, CancellationToken cancellation)
+        ParseResult parsed, BackupLocation location, TransferDisplay display, CancellationToken cancellation)
     {
         var logs = await location.ListLogsAsync(cancellation);
         if (parsed.GetValue(_flags.Name) is { } name)
             return logs.FirstOrDefault(log => log.Name == name) is { } named ? (null, [named]) : (name, []);
-        var newest = logs.Count == 0
-            ? await location.GetAsync(cancellationToken: cancellation)
-            : (await location.ListAsync(cancellation)).LastOrDefault(backup => backup.State == BackupState.Complete);
-        return (newest?.Name, logs);
+        try
+        {
+            return ((await location.GetAsync(cancellationToken: cancellation)).Name, logs);
+        }
+        catch (TikvException e) when (logs.Count > 0 && e is BackupNotFoundException or InvalidRequestException)
+        {
+            display.Notice($"only the logs follow, because {e.Message}");
+            return (null, logs);
+        }
     }
 
     private BackupPrinter Printer(ParseResult parsed) => new(_common.Output(parsed), key => _keys.Format(parsed, key.Span));

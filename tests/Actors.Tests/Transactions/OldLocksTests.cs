@@ -38,6 +38,13 @@ public sealed class OldLocksTests
         Assert.Equal([_gaveUp], transaction.RolledBack);
     }
 
+    [Fact]
+    public async Task Locks_of_several_live_transactions_do_not_count_as_resolved()
+    {
+        LockInfo[] locks = [LockOn(_gaveUp, _gaveUp), LockOn(_primary, _primary), new(LockOn(_gaveUp, _primary)) { LockVersion = 2 }];
+        Assert.Equal(1, await new OldLocks(new LiveTransaction(), APIVersion.V1).ResolveAsync(locks, now: ulong.MaxValue));
+    }
+
     private static LockInfo LockOn(ByteString key, ByteString primary) =>
         new() { Key = key, PrimaryLock = primary, LockVersion = 1, LockType = Op.PessimisticLock };
 }

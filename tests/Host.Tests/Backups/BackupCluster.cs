@@ -10,6 +10,7 @@ public sealed class BackupCluster : IAsyncLifetime, IAsyncDisposable
     private readonly List<TikvClient> _clients = [];
     private PlaygroundProcess _playground = null!;
     private string _arguments = "";
+    private IReadOnlyDictionary<string, string>? _environment;
 
     public string Endpoint => _playground.Endpoint;
 
@@ -17,16 +18,16 @@ public sealed class BackupCluster : IAsyncLifetime, IAsyncDisposable
     public TikvClient Client => _clients[0];
 
     /// <summary>Starts a cluster of one store, for one test.</summary>
-    public static async Task<BackupCluster> StartAsync(string mode = "v2")
+    public static async Task<BackupCluster> StartAsync(string mode = "v2", IReadOnlyDictionary<string, string>? environment = null)
     {
-        var cluster = new BackupCluster { _arguments = $"--stores 1 --set tikv.pd.api-version={mode}" };
+        var cluster = new BackupCluster { _arguments = $"--stores 1 --set tikv.pd.api-version={mode}", _environment = environment };
         await cluster.InitializeAsync();
         return cluster;
     }
 
     public async Task InitializeAsync()
     {
-        _playground = await PlaygroundProcess.StartAsync($"--ephemeral {_arguments}", PlaygroundProcess.FreePortOffset());
+        _playground = await PlaygroundProcess.StartAsync($"--ephemeral {_arguments}", PlaygroundProcess.FreePortOffset(), _environment);
         await OpenAsync(null);
     }
 

@@ -12,6 +12,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Transactional);
         string[] key = ["--encryption-key-file", WriteFile("key", new string('7', 64))];
+        await cluster.RunAsync(0, ["backup", "create", $"{Location}", "with-raw-keys", "--keyspace", name, .. key]);
         await cluster.RunAsync(0, ["backup", "log", "start", $"{Location}", name, "--keyspace", name, .. key]);
         var moments = new List<(ulong Timestamp, List<(string, string)> Rows)>();
 
@@ -26,6 +27,8 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
 
         Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierId == $"feed-{name}");
         Assert.Contains("\nrestorable 20", (await cluster.RunAsync(0, "backup", "show", $"{Location}")).Output);
+        // The feed's own full backup is newer, but a restore would not take it.
+        Assert.Contains("backup with-raw-keys is intact", (await cluster.RunAsync(0, ["backup", "verify", $"{Location}", .. key])).Error);
         await cluster.RunAsync(0, ["backup", "compare", $"{Location}", "--to", "latest", .. key]);
         Assert.Contains("can't be restored", (await cluster.RunAsync(3, ["restore", $"{Location}", "--to", "1h", .. key])).Error);
         foreach (var ((timestamp, rows), into) in moments.Zip([$"{name}-copy", name]))
@@ -84,6 +87,25 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         await ReachesPresentAsync(client, name);
         await client.Feeds.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Restore_gives_a_keyspace_the_state_that_it_had_at_that_time()
+    {
+        await using var source = await BackupCluster.StartAsync();
+        var (name, client) = await source.CreateKeyspaceAsync();
+        await source.RunAsync(0, "backup", "log", "start", $"{Location}");
+        await CommitAsync(client, ("k", "v"));
+        var whileEnabled = await client.Admin.GetTimestampAsync();
+        await source.RunAsync(0, "ctl", "keyspace", "disable", name);
+        await ReachesPresentAsync(source.Client, "log");
+        await source.RunAsync(0, "backup", "log", "stop");
+
+        await using var target = await BackupCluster.StartAsync();
+        await target.RunAsync(0, "restore", $"{Location}", "--to", $"{whileEnabled}");
+
+        Assert.Equal([("k", "v")], await ScanTransactionalAsync(await target.OpenAsync(name)));
     }
 
     internal static async Task ReachesPresentAsync(TikvClient client, string feed)

@@ -2,21 +2,23 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Amazon.S3;
+using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests.Backups;
 
 /// <summary>Backups on a real server with S3's API, which checks signatures.</summary>
 [Trait("Tier", "Full")]
-[Collection(nameof(BackupCluster))]
-public sealed class SeaweedTests(BackupCluster cluster) : BackupTestBase
+public sealed class SeaweedTests : BackupTestBase
 {
     private const string Program = "weed";
     private const string AccessKey = "tester";
     private const string Secret = "secret-of-the-test";
 
     [SeaweedFact]
-    public async Task Backup_in_SeaweedFS_is_restored_and_deleted()
+    public async Task Backup_and_log_in_SeaweedFS_are_restored_and_deleted()
     {
+        // The node writes the log, so it needs the credentials, too.
+        await using var cluster = await BackupCluster.StartAsync(environment: CredentialsWith(Secret));
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client);
         using var data = new TemporaryDirectory();
@@ -34,22 +36,33 @@ public sealed class SeaweedTests(BackupCluster cluster) : BackupTestBase
             await AssertRowsAsync(Rows, await cluster.OpenAsync($"{name}-copy"));
             await RunAsync(0, $"backup delete {location} first");
             Assert.Contains("has no backups", await RunAsync(0, $"backup list {location}"));
+
+            await RunAsync(0, $"backup log start {location} --keyspace {name}");
+            await CommitAsync(client, ("a", "only in the log"));
+            var (timestamp, rows) = (await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client));
+            await CommitAsync(client, ("a", null));
+            await RunAsync(0, "backup log stop");
+            await RunAsync(0, $"backup verify {location}");
+            await RunAsync(0, $"restore {location} --to {timestamp} --into {name}-then");
+            Assert.Equal(rows, await ScanTransactionalAsync(await cluster.OpenAsync($"{name}-then")));
         }
         finally
         {
             server.Kill();
             await server.WaitForExitAsync();
         }
+
+        async Task<string> RunAsync(int exitCode, string arguments, string secret = Secret)
+        {
+            await using var command = new TkvProcess($"{arguments} --endpoint {cluster.Endpoint}", CredentialsWith(secret));
+            Assert.True(await command.ExitAsync() == exitCode, command.Output);
+            Assert.DoesNotContain(secret, command.Output);
+            return command.Output;
+        }
     }
 
-    private async Task<string> RunAsync(int exitCode, string arguments, string secret = Secret)
-    {
-        var environment = new Dictionary<string, string> { ["AWS_ACCESS_KEY_ID"] = AccessKey, ["AWS_SECRET_ACCESS_KEY"] = secret };
-        await using var command = new TkvProcess($"{arguments} --endpoint {cluster.Endpoint}", environment);
-        Assert.True(await command.ExitAsync() == exitCode, command.Output);
-        Assert.DoesNotContain(secret, command.Output);
-        return command.Output;
-    }
+    private static Dictionary<string, string> CredentialsWith(string secret) =>
+        new() { ["AWS_ACCESS_KEY_ID"] = AccessKey, ["AWS_SECRET_ACCESS_KEY"] = secret };
 
     private static Process Start(TemporaryDirectory data, out string endpoint)
     {

@@ -3,9 +3,11 @@ using Akka.Streams;
 using Akka.Streams.Dsl;
 using Grpc.Core;
 using Grpc.Net.Client;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Tests.Backups;
+using TiKvActors.Hosting;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -157,6 +159,33 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         Assert.Equal([ChangeKind.Put, ChangeKind.Delete], changes.Select(change => change.Kind));
         Assert.EndsWith("Z\tput\tk\\x091\ta\n", first);
         Assert.Contains("""[{"kind":"delete","key":"k\\x091","previous":"a",""", second);
+    }
+
+    [Fact]
+    public async Task Command_with_a_limit_prints_a_cursor_that_is_ahead_of_the_given_one()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var start = await client.Admin.GetTimestampAsync();
+        await CommitAsync(client, ("a", "1"));
+
+        var (_, message) = await cluster.RunAsync(0, "watch", "--keyspace", name, "--limit", "1", "--from", $"{start}");
+
+        Assert.True(WatchCursor.TryParse(message.Trim().Split(' ')[^1], out var cursor) && cursor.Timestamp > start, message);
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Watch_misses_nothing_when_the_actor_of_the_feeds_fails()
+    {
+        await using var own = await TikvTestCluster.StartAsync();
+        await using var watch = await TestWatch.BeginAsync(own.Client, new() { Ordered = true });
+
+        Tikv.Get(own.Nodes[0].System).Feeds!.Tell(Kill.Instance);
+        await CommitAsync(own.Client, ("a", "during the restart"));
+        await watch.CatchUpAsync(own.Client);
+        await CommitAsync(own.Client, ("b", "after it"));
+
+        Assert.Equal(["Put a during the restart", "Put b after it"], await watch.CatchUpAsync(own.Client));
     }
 
     [Theory]
