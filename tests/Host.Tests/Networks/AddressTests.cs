@@ -83,7 +83,12 @@ public sealed class AddressTests : IDisposable
 
     private string Server(int node) => $"server --port-offset {_offset + node} --data \"{_directory.File($"node-{node}")}\"";
 
-    private Task WriteHostsAsync(string lines) => File.WriteAllTextAsync(_directory.File("hosts"), lines + "\n");
+    /// <summary>Overwrites the mounted file in one write. If it were truncated first, a starting node could find no names.</summary>
+    private async Task WriteHostsAsync(string lines)
+    {
+        using var file = File.OpenHandle(_directory.File("hosts"), FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
+        await RandomAccess.WriteAsync(file, System.Text.Encoding.ASCII.GetBytes(lines.PadRight(256, '\n')), fileOffset: 0);
+    }
 
     /// <summary>Runs a command in a mount namespace in which the test's file replaces /etc/hosts, and no name server is asked.</summary>
     private TkvProcess WithHosts(string arguments)
