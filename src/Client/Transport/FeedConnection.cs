@@ -105,7 +105,7 @@ internal sealed class FeedConnection
             await foreach (var request in _requests.Reader.ReadAllAsync().ConfigureAwait(false))
                 await stream.WriteAsync(request).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is RpcException or InvalidOperationException or IOException)
+        catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
         {
             // The call has ended. Its reader reports why.
         }

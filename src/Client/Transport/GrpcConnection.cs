@@ -22,6 +22,13 @@ internal sealed class GrpcConnection : IDisposable
     /// <summary>The invoker for streams.</summary>
     public CallInvoker Invoker { get; }
 
+    /// <summary>
+    /// Returns whether an exception of a stream means that the stream or its connection has ended. gRPC turns only some of these into an
+    /// <see cref="RpcException"/>: a write that meets the server's GOAWAY throws what the HTTP handler has thrown.
+    /// </summary>
+    public static bool IsEndOfStream(Exception e) =>
+        e is RpcException or OperationCanceledException or InvalidOperationException or IOException or HttpRequestException;
+
     /// <summary>Sends a request as a unary call.</summary>
     /// <exception cref="NodeUnreachableException">The connection failed or broke, or the server refuses the call.</exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>

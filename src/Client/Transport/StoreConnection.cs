@@ -152,7 +152,7 @@ internal sealed class StoreConnection : IAsyncDisposable
                         await call.RequestStream.WriteAsync(batch).ConfigureAwait(false);
                 }
             }
-            catch (Exception e) when (IsEndOfStream(e))
+            catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
             {
                 failure = e;
             }
@@ -166,7 +166,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         {
             await receiving.ConfigureAwait(false);
         }
-        catch (Exception e) when (IsEndOfStream(e))
+        catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
         {
             // The receiver knows the reason. A failed write only shows that the stream has ended.
             failure = e;
@@ -186,9 +186,6 @@ internal sealed class StoreConnection : IAsyncDisposable
         _callers.AddSender(() => gathered.TrySetResult());
         return gathered.Task;
     }
-
-    private static bool IsEndOfStream(Exception e) =>
-        e is RpcException or OperationCanceledException or ObjectDisposedException or InvalidOperationException or IOException;
 
     private BatchCommandsRequest TakeBatch()
     {

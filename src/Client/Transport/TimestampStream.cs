@@ -25,7 +25,7 @@ internal sealed class TimestampStream(GrpcConnection connection)
             answered = await _call.ResponseStream.MoveNext(attempt.Token).ConfigureAwait(false);
             return answered ? _call.ResponseStream.Current : throw connection.Unreachable(new IOException("PD ended the stream"));
         }
-        catch (Exception e) when (e is RpcException or InvalidOperationException or IOException)
+        catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
         {
             if (attempt.IsCancellationRequested)
                 throw new OperationCanceledException(e.Message, e, attempt.Token);

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Google.Protobuf;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -18,6 +20,38 @@ public sealed class StoreConnectionTests
     [Fact]
     public async Task Pipelined_connection_sends_a_full_batch_before_the_turn_of_the_sender() =>
         Assert.Equal([16], await BatchesOfAsync(requests: 16, isPipelined: true, runsSender: false));
+
+    [Fact]
+    public async Task Connection_goes_on_after_a_server_has_gone_away_during_a_write()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        using var connector = new GrpcConnector(_options);
+        var callers = new CallerQueue();
+        await using var connection = new StoreConnection(connector, $"{listener.LocalEndpoint}", _options, callers, isPipelined: false);
+        var first = Send();
+
+        using (var server = await listener.AcceptTcpClientAsync())
+        {
+            // An empty SETTINGS frame. The client then fills the flow-control window, and its write waits.
+            await server.GetStream().WriteAsync(Convert.FromHexString("000000040000000000"));
+            await server.GetStream().ReadExactlyAsync(new byte[65_535]);
+            listener.Stop();
+            // A GOAWAY frame which says that no stream was processed.
+            await server.GetStream().WriteAsync(Convert.FromHexString("0000080700000000000000000000000000"));
+            await Assert.ThrowsAsync<NodeUnreachableException>(() => first.WaitAsync(_patience));
+        }
+
+        await Assert.ThrowsAsync<NodeUnreachableException>(() => Send().WaitAsync(_patience));
+
+        Task Send()
+        {
+            var put = new RawPutRequest { Value = ByteString.CopyFrom(new byte[1 << 20]) };
+            var request = new StreamedRequest(put, new Delivery(), new PendingLimit(2), connection, callers);
+            connection.Send(request);
+            return request.Task;
+        }
+    }
 
     /// <returns>The number of requests in each batch that the server has received.</returns>
     private static async Task<List<int>> BatchesOfAsync(int requests, bool isPipelined, bool runsSender)
