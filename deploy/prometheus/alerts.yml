@@ -205,3 +205,11 @@ groups:
         annotations:
           summary: "Feed {{ $labels.feed }} cannot write its log or its full backup."
           action: "`tkv ctl feed list` says why. Remove the cause on all PD nodes."
+
+      - alert: TikvCertificateExpires
+        expr: tikv_certificate_expiring == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of node {{ $labels.node }} expires soon."
+          action: "`tkv ctl diagnose` says when. Replace its files, then restart the node."

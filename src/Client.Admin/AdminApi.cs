@@ -239,9 +239,8 @@ public sealed partial class AdminApi
         if (ApiVersion != APIVersion.V2 || region.StartKey.IsEmpty || region.EndKey.IsEmpty)
             return null;
         var first = RegionKeys.ToTxnKey(region.StartKey).Span;
-        if (first.Length < 4 || first[0] is not (RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix))
+        if (KeyspaceId.Of(first) is not { } id)
             return null;
-        var id = new KeyspaceId((uint)(first[1] << 16 | first[2] << 8 | first[3]));
         KeySpace keys = first[0] == RawKeySpace.RawPrefix ? new RawKeySpace(ApiVersion, id) : new TxnKeySpace(ApiVersion, id);
         return region.EndKey.Span.SequenceCompareTo(keys.ToRegionKey(keys.ToRequestEnd([])).Span) <= 0 ? keys : null;
     }

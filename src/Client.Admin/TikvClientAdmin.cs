@@ -17,5 +17,8 @@ public static class TikvClientAdmin
 
         /// <summary>Manages the named feeds, which write log backups.</summary>
         public FeedApi Feeds => new(client.Cluster);
+
+        /// <summary>Manages the grants of users, and the limits of keyspaces.</summary>
+        public AccessApi Access => new(client.Cluster);
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Google.Protobuf;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
@@ -69,11 +70,12 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
             pairs.Select(p => p.Error?.Abort).FirstOrDefault(abort => !string.IsNullOrEmpty(abort));
     }
 
-    public override Exception Refused(Operation operation, string text) => new ServerErrorException(
-        text.Contains("mismatch cluster id", StringComparison.Ordinal)
-            ? $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
-                + "if that is intended, create a new client or restart the application"
-            : $"{operation} failed: {text}");
+    public override Exception Refused(Operation operation, string text) =>
+        PermissionDenied.Is(text) ? new PermissionDeniedException($"{operation} failed: {text}")
+        : text.Contains("mismatch cluster id", StringComparison.Ordinal) ? new ServerErrorException(
+            $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
+                + "if that is intended, create a new client or restart the application")
+        : new ServerErrorException($"{operation} failed: {text}");
 
     public override Exception Invalid(Operation operation, string text) => new InvalidRequestException($"{operation} was refused: {text}");
 

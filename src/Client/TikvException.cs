@@ -18,7 +18,10 @@ public sealed class InvalidRequestException(string message) : TikvException(mess
 public sealed class ConnectionFailedException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>The cluster answered with an error that a retry would not change.</summary>
-public sealed class ServerErrorException(string message) : TikvException(message);
+public class ServerErrorException(string message) : TikvException(message);
+
+/// <summary>The user that the client's certificate names lacks a grant. The message says which one.</summary>
+public sealed class PermissionDeniedException(string message) : ServerErrorException(message);
 
 /// <summary>
 /// The call did not finish within its timeout and had no effect. If a write may have had an effect, the client throws an

@@ -43,7 +43,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     /// <summary>Notes that the last message to the client has left.</summary>
     public void NoteSent(IFeedClient client) => _streams.GetValueOrDefault(client)?.NoteSent();
 
-    public void Handle(IFeedClient client, ChangeDataRequest request)
+    /// <param name="denial">Why the client may not make the subscription that it asks for; null if it may.</param>
+    public void Handle(IFeedClient client, ChangeDataRequest request, string? denial = null)
     {
         if (!_streams.TryGetValue(client, out var stream))
             return;
@@ -60,7 +61,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
                 break;
             case { NotifyTxnStatus: null }:
                 var window = stream.OpenWindow(request.Options?.WindowId ?? 0);
-                if ((Check(stream, request) ?? Reading(() => Register(window, request))) is { } error)
+                var refusal = denial is null ? Check(stream, request) : new Error { Refusal = denial };
+                if ((refusal ?? Reading(() => Register(window, request))) is { } error)
                     window.Add((request.RegionId, request.RequestId), new Event { Error = error });
                 break;
         }

@@ -6,6 +6,7 @@ using Grpc.Core;
 using Microsoft.AspNetCore.Routing;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Grpc.Pages;
 using TiKvActors.Grpc.Pages.Pd;
 using TiKvActors.Grpc.Services;
@@ -51,12 +52,13 @@ public sealed class GrpcNode : IAsyncDisposable
     private readonly Func<ActorSystem> _system;
     private readonly GrpcNodeSettings _settings;
     private readonly StoreCallRules _rules;
+    private readonly NodeAccess _access;
     private GrpcServer? _store;
     private Task _registration = Task.CompletedTask;
     private Task? _closed;
 
-    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings) =>
-        (_system, _settings, _rules) = (system, settings, new StoreCallRules(settings.MaxResponseBytes, _redirections));
+    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access) =>
+        (_system, _settings, _access, _rules) = (system, settings, access, new StoreCallRules(settings.MaxResponseBytes, _redirections));
 
     /// <summary>Completes when TiKV's clients are served. It never fails.</summary>
     public Task Serving { get; private set; } = Task.CompletedTask;
@@ -77,9 +79,9 @@ public sealed class GrpcNode : IAsyncDisposable
     /// <returns>The node, once its ports are open.</returns>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">A port or the certificates cannot be used.</exception>
-    public static async Task<GrpcNode> StartAsync(Func<ActorSystem> system, GrpcNodeSettings settings)
+    public static async Task<GrpcNode> StartAsync(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access)
     {
-        var node = new GrpcNode(system, settings);
+        var node = new GrpcNode(system, settings, access);
         try
         {
             await node.OpenPortsAsync().ConfigureAwait(false);
@@ -140,7 +142,7 @@ public sealed class GrpcNode : IAsyncDisposable
                 _settings.StorePort, "tikv.grpc.port", StoreServices(actors),
                 _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }), pages: null).ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
-            LocalStore = new LocalStore(actors, _rules, Advertised.Store, _settings.Common.MaxReceiveBytes);
+            LocalStore = new LocalStore(actors, _rules, _access, Advertised.Store, _settings.Common.MaxReceiveBytes);
             _otherServers.Add(await ListenAsync(
                 _settings.StatusPort, "tikv.grpc.status-port", [], _ => Task.FromResult(true),
                 pages => StatusPages.Map(pages, actors)).ConfigureAwait(false));
@@ -163,7 +165,7 @@ public sealed class GrpcNode : IAsyncDisposable
 
     private GrpcService[] StoreServices(NodeActors actors)
     {
-        var service = new KvService(actors, _rules);
+        var service = new KvService(actors, _rules, _access);
         return
         [
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
@@ -257,7 +259,8 @@ public sealed class GrpcNode : IAsyncDisposable
     private Task<GrpcServer> ListenAsync(
         int port, string portKey, IReadOnlyCollection<GrpcService> services, Func<CancellationToken, Task<bool>> isServing,
         Action<IEndpointRouteBuilder>? pages) =>
-        GrpcServer.StartAsync(_settings.Common with { Port = port }, services, isServing, pages, Report, "tikv.grpc.host", portKey);
+        GrpcServer.StartAsync(
+            _settings.Common with { Port = port, Access = _access }, services, isServing, pages, Report, "tikv.grpc.host", portKey);
 
     private void Report(string what, Exception? cause) => Logging.GetLogger(_system(), "grpc").PortFailed(what, cause);
 

@@ -8,6 +8,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Storage.Resources;
 
@@ -53,19 +54,32 @@ internal sealed class GrpcServer : IAsyncDisposable
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
         ListenOptions? endpoint = null;
-        var configure = settings.Tls is { } tls ? WebServer.WithTls(tls, report) : Cleartext(builder);
+        var configure = settings.Tls is { } tls ? WebServer.WithTls(tls, settings.Access, report) : Cleartext(builder);
         builder.Listen(settings.Host, settings.Port, hostKey, portKey, options => configure(endpoint = options));
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
         web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
         web.Use(serve => context => ServeUntilSentAsync(context, serve));
+        var guard = settings.Access is { } access ? new CallGuard(access) : null;
         foreach (var service in services)
-            web.MapGrpcService(service.Define(web.Lifetime.ApplicationStopping));
+            web.MapGrpcService(service.Define(guard, web.Lifetime.ApplicationStopping));
         web.MapGrpcHealthChecksService();
         web.MapGrpcReflectionService();
-        pages?.Invoke(web);
+        pages?.Invoke(GuardPages(web, settings.Access));
         await web.StartAsync(settings.Host, settings.Port, portKey).ConfigureAwait(false);
         return new GrpcServer(web, endpoint!.IPEndPoint?.Port ?? 0);
+    }
+
+    /// <summary>Returns the routes for pages. The route, and not a header that a client chooses, tells a page from a gRPC call.</summary>
+    private static IEndpointRouteBuilder GuardPages(WebApplication web, NodeAccess? access)
+    {
+        if (access is null)
+            return web;
+        var guard = new PageGuard(access);
+        web.UseWhen(
+            http => http.GetEndpoint()?.Metadata.GetMetadata<PageGuard>() is not null,
+            pages => pages.Use(guard.CheckAsync).Use(guard.RecordAsync));
+        return web.MapGroup("").WithMetadata(guard);
     }
 
     /// <summary>

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Grpc;
@@ -8,11 +9,12 @@ namespace TiKvActors.Grpc;
 /// <summary>A gRPC service: its description, and the generated code that binds its methods to an implementation.</summary>
 internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceBinderBase> Bind)
 {
+    /// <param name="guard">Checks every call; null if the server checks no access.</param>
     /// <param name="stopping">Cancelled when the server stops, which ends all streams.</param>
-    public ServerServiceDefinition Define(CancellationToken stopping)
+    public ServerServiceDefinition Define(CallGuard? guard, CancellationToken stopping)
     {
         var definition = ServerServiceDefinition.CreateBuilder();
-        Bind(new Binder(definition, new StreamEnds(stopping)));
+        Bind(new Binder(definition, guard, new StreamEnds(guard, stopping)));
         return definition.Build();
     }
 
@@ -20,11 +22,11 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
     /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can make it
     /// allocate gigabytes.
     /// </summary>
-    private sealed class Binder(ServerServiceDefinition.Builder definition, StreamEnds ends) : ServiceBinderBase
+    private sealed class Binder(ServerServiceDefinition.Builder definition, CallGuard? guard, StreamEnds ends) : ServiceBinderBase
     {
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method, UnaryServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), handler!);
+            definition.AddMethod(WithCheckedRequests(method), guard?.Wrap(method.FullName, handler!) ?? handler!);
 
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method, ClientStreamingServerMethod<TRequest, TResponse>? handler) =>

@@ -1,3 +1,4 @@
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Storage.Resources;
 
@@ -28,4 +29,7 @@ public sealed record GrpcSettings(string Host, int Port)
 
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
+
+    /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
+    internal NodeAccess? Access { get; init; }
 }

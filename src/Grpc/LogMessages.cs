@@ -2,7 +2,7 @@ using Akka.Event;
 
 namespace TiKvActors.Grpc;
 
-/// <summary>Every log event of this project, with a stable id: TKA9xx, ports for clients.</summary>
+/// <summary>The log events of the ports for clients, with stable ids: TKA90x.</summary>
 internal static class LogMessages
 {
     public static void PortFailed(this ILoggingAdapter log, string problem, Exception? cause) =>

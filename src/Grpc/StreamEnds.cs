@@ -1,13 +1,16 @@
 using Grpc.Core;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Grpc.Services;
 
 namespace TiKvActors.Grpc;
 
 /// <summary>
-/// Ends streams when the server stops, which would otherwise wait for them. Clients then open new streams on other nodes. Handlers write to
-/// a stream without a cancellation token: if such a token is cancelled, the gRPC package resets the stream, and the client gets no status.
+/// Ends streams when the server stops, which would otherwise wait for them. Clients then open new streams on other nodes. Also ends a
+/// stream whose caller has lost a grant. Handlers write to a stream without a cancellation token: if such a token is cancelled, the gRPC
+/// package resets the stream, and the client gets no status.
 /// </summary>
-internal sealed class StreamEnds(CancellationToken stopping)
+/// <param name="guard">Null if the server checks no access.</param>
+internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)
 {
     public ServerStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
         ServerStreamingServerMethod<TRequest, TResponse> handler)
@@ -35,7 +38,8 @@ internal sealed class StreamEnds(CancellationToken stopping)
 
     private async Task<T> RunAsync<T>(ServerCallContext context, Func<ServerCallContext, Task<T>> handler)
     {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, stopping);
+        using var permit = guard is null ? null : await guard.AdmitAsync(context);
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, stopping, permit?.Revoked ?? default);
         // GetHttpContext looks under this key if the call is not the package's own.
         context.UserState["__HttpContext"] = context.GetHttpContext();
         try
@@ -44,7 +48,7 @@ internal sealed class StreamEnds(CancellationToken stopping)
         }
         catch (OperationCanceledException) when (!context.CancellationToken.IsCancellationRequested && end.IsCancellationRequested)
         {
-            throw RpcErrors.Unavailable("the server is stopping");
+            throw permit?.Denial is { } denial ? CallGuard.Denied(denial) : RpcErrors.Unavailable("the server is stopping");
         }
         catch (InvalidOperationException e) when (context.GetHttpContext().RequestAborted.IsCancellationRequested)
         {

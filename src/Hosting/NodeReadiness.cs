@@ -81,7 +81,7 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
             system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
         return now with
         {
-            Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? [], .. NodeOutages.Warnings()],
+            Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? [], .. NodeOutages.Warnings(tikv)],
         };
     }
 

@@ -10,6 +10,7 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Grpc;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting.Sessions;
 using TiKvActors.Hosting.Watches;
@@ -36,8 +37,14 @@ internal sealed class TikvHost : IAsyncDisposable
     private volatile GrpcNode? _clients;
     private bool _handsOver = true;
 
-    private TikvHost(ActorSystem system, NodePlan plan, bool ownsSystem, Func<Task>? restarted) =>
+    private TikvHost(ActorSystem system, NodePlan plan, bool ownsSystem, Func<Task>? restarted)
+    {
         (_system, _plan, _ownsSystem, _restarted) = (system, plan, ownsSystem, restarted);
+        Access = new NodeAccess(() => _system, plan.Config.GetString("tikv.data-directory", ""), hasTls: plan.Grpc.Common.Tls is not null);
+    }
+
+    /// <summary>The access control of all ports of the node.</summary>
+    public NodeAccess Access { get; }
 
     /// <summary>The current actor system. A restart replaces it.</summary>
     public ActorSystem System => _system;
@@ -128,11 +135,13 @@ internal sealed class TikvHost : IAsyncDisposable
         var tikv = StartNode();
         if (tikv.KeepsData)
             await tikv.Started.ConfigureAwait(false);
+        // The keeper writes to the data directory, so it starts only once this process owns that.
+        StartAccessKeeper();
         if (!_plan.Grpc.Enabled)
             return;
         // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
         _clients = await Task.Factory.StartNew(
-                () => GrpcNode.StartAsync(() => _system, _plan.Grpc), CancellationToken.None,
+                () => GrpcNode.StartAsync(() => _system, _plan.Grpc, Access), CancellationToken.None,
                 TaskCreationOptions.LongRunning, TaskScheduler.Default)
             .Unwrap().ConfigureAwait(false);
         ConnectSessions();
@@ -182,6 +191,8 @@ internal sealed class TikvHost : IAsyncDisposable
         return tikv;
     }
 
+    private void StartAccessKeeper() => Tikv.Get(_system).AddActor(AccessKeeper.Props(Access), AccessKeeper.Name);
+
     private TikvClient CreateClient(string? keyspace) => _plan.Grpc.Enabled
         ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _plan.Grpc, () => _clients)
         : throw new InvalidRequestException("this node has no ports for gRPC clients (tikv.grpc.enabled)");
@@ -214,6 +225,7 @@ internal sealed class TikvHost : IAsyncDisposable
         {
             await _system.Terminate().ConfigureAwait(false);
             await CloseClientsAsync().ConfigureAwait(false);
+            await Access.DisposeAsync().ConfigureAwait(false);
         }
     }
 
@@ -232,6 +244,7 @@ internal sealed class TikvHost : IAsyncDisposable
                 return;
             _system = Create(_plan);
             StartNode();
+            StartAccessKeeper();
             if (_restarted is not null)
                 await _restarted().ConfigureAwait(false);
         }

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Deadlockpb;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Placement;
 
@@ -23,7 +24,12 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
 
     public int Waits => _byTxn.Values.Sum(w => w.Count);
 
-    public IEnumerable<ClosedCycle> Report(IEnumerable<WaitForEntry> ended, IEnumerable<WaitForEntry> waits, TimeSpan now)
+    /// <param name="hasKeyspaces">
+    /// True keeps each cycle within one keyspace. Otherwise a client that borrows the timestamps of another keyspace's transactions could
+    /// abort them, and would learn their keys from the cycle.
+    /// </param>
+    public IEnumerable<ClosedCycle> Report(
+        IEnumerable<WaitForEntry> ended, IEnumerable<WaitForEntry> waits, TimeSpan now, bool hasKeyspaces = false)
     {
         Sweep(now);
         foreach (var entry in ended)
@@ -34,7 +40,7 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
             Remove(entry);
             Add(new Wait(entry, now));
             _owners[entry.Key] = new Owner(entry.WaitForTxn, now);
-            while (FindCycle(entry.Key) is { } cycle)
+            while (FindCycle(entry.Key, hasKeyspaces) is { } cycle)
             {
                 cycles.Add(cycle);
                 // The transaction whose wait closes the cycle is aborted, so it no longer waits.
@@ -46,7 +52,7 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
     }
 
     /// <returns>A cycle that contains a wait for this key; null if there is none.</returns>
-    private ClosedCycle? FindCycle(ByteString key)
+    private ClosedCycle? FindCycle(ByteString key, bool hasKeyspaces)
     {
         var owner = _owners[key].Txn;
         var cameBy = new Dictionary<ulong, WaitForEntry?> { [owner] = null };
@@ -55,6 +61,8 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
         {
             foreach (var (entry, _) in _byTxn.GetValueOrDefault(txn) ?? [])
             {
+                if (hasKeyspaces && KeyspaceId.Of(entry.Key.Span) != KeyspaceId.Of(key.Span))
+                    continue;
                 var wait = new WaitForEntry(entry) { WaitForTxn = _owners[entry.Key].Txn };
                 if (entry.Key.Equals(key))
                     return new ClosedCycle { Wait = wait, WaitChain = { Chain(txn, cameBy) } };

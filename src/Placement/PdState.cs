@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Access;
 using TiKvActors.Placement.Backups;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
@@ -71,6 +72,7 @@ internal sealed class PdState
     private readonly StoreRemoval _removal;
     private readonly StoreRegistry _registry;
     private readonly RegionTracker _tracker;
+    private readonly AccessTable _access;
     private readonly GcPlanner _gc;
     private readonly UnsafeRecovery _recovery;
     private readonly StateReset _reset;
@@ -164,6 +166,11 @@ internal sealed class PdState
         On<CreateKeyspaceRequest, CreateKeyspaceResponse>(Needs.Bootstrap, keyspaces.Create);
         On<UpdateKeyspaceStateRequest, UpdateKeyspaceStateResponse>(Needs.Bootstrap, keyspaces.UpdateState);
 
+        _access = new AccessTable(_cluster, _keyspaces, Regions, config.SplitsKeyspaces);
+        On<GetAccessRequest, GetAccessResponse>(Needs.Serving, _access.Get);
+        On<RestoreAccessRequest, GetAccessResponse>(Needs.ClusterId, _access.Restore);
+        On<ChangeAccessRequest, ChangeAccessResponse>(Needs.Bootstrap, _access.Update);
+
         _gc = new GcPlanner(config.Gc, _cluster, _incarnations, _safePoints);
         var safePoints = new SafePointService(_safePoints, _keyspaces, _incarnations, _gc);
         On<GetGCStateRequest, GetGCStateResponse>(Needs.Bootstrap, safePoints.GetState);
@@ -197,8 +204,8 @@ internal sealed class PdState
 
         // Not persisted: regions repeat their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
-        On<ReportLockWaitsRequest, ReportLockWaitsResponse>(
-            Needs.ClusterId, (request, call) => call.Response.Cycles.AddRange(deadlocks.Report(request.Ended, request.Waits, call.Now)));
+        On<ReportLockWaitsRequest, ReportLockWaitsResponse>(Needs.ClusterId, (request, call) =>
+            call.Response.Cycles.AddRange(deadlocks.Report(request.Ended, request.Waits, call.Now, ApiVersion == APIVersion.V2)));
     }
 
     public bool IsFounded => _cluster.Identity is not null;
@@ -452,6 +459,9 @@ internal sealed class PdState
             case KeyspaceChanged changed:
                 _keyspaces.Put(changed.Keyspace);
                 break;
+            case AccessPolicy policy:
+                _access.Saved = policy;
+                break;
             case ReplicasChanged changed:
                 _replicas.Explicit = changed.Replicas;
                 _settings.Refresh();
@@ -504,6 +514,7 @@ internal sealed class PdState
         Regions = { Regions.All.Select(r => r.Region) },
         SafePoints = _safePoints.ToSnapshot(),
         Keyspaces = { _keyspaces.All },
+        Access = _access.Saved,
         Replicas = _replicas.Explicit,
         Settings = { _settings.Changes },
         Schedulers = { _schedulers.Changes },
@@ -530,6 +541,7 @@ internal sealed class PdState
             _safePoints.Apply(safePoints);
         foreach (var keyspace in snapshot.Keyspaces)
             _keyspaces.Put(keyspace);
+        _access.Saved = snapshot.Access;
         _replicas.Explicit = snapshot.Replicas;
         foreach (var setting in snapshot.Settings)
             _settings.Apply(setting);

@@ -143,3 +143,13 @@ public sealed partial class ChangeFeedRequest : IPdRequest;
 public sealed partial class ListFeedsRequest : IPdRequest;
 
 public sealed partial class ListFeedsResponse : IPdResponse;
+
+public sealed partial class GetAccessRequest : IPdRequest;
+
+public sealed partial class GetAccessResponse : IPdResponse;
+
+public sealed partial class RestoreAccessRequest : IPdRequest;
+
+public sealed partial class ChangeAccessRequest : IPdRequest;
+
+public sealed partial class ChangeAccessResponse : IPdResponse;

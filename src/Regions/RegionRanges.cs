@@ -27,6 +27,13 @@ internal sealed class RegionRanges
         }
     }
 
+    /// <returns>Null if the rows of the region are not here.</returns>
+    public Region? FindOwned(ulong regionId)
+    {
+        lock (_gate)
+            return _owned.GetValueOrDefault(regionId);
+    }
+
     /// <summary>Reserves the range of a region before its snapshot is received.</summary>
     /// <returns>
     /// False if the range overlaps another region's. In that case this store hasn't applied a split yet,

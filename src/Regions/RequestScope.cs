@@ -82,49 +82,22 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
         Responder.Respond(response switch
         {
             RawCASResponse cas => new RawCASResponse { Succeed = cas.Succeed, Error = why },
-            IRegionResponse => WithError((IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty), why),
+            IRegionResponse => ((IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty)).WithError(why),
             _ => response,
         });
     }
 
     /// <summary>Creates the response to an invalid request. The error is in the field that this kind of response has for it.</summary>
-    public IMessage Fail(IMessage request, string why) => WithError(TikvResponses.ResponseTo(request), why);
+    public IMessage Fail(IMessage request, string why) => TikvResponses.ResponseTo(request).WithError(why);
 
     /// <summary>Creates the response to a request that fails as a whole because of one key.</summary>
-    public static IMessage Fail(IMessage request, KeyError error) => WithError(TikvResponses.ResponseTo(request), error);
+    public static IMessage Fail(IMessage request, KeyError error) => TikvResponses.ResponseTo(request).WithError(error);
 
     /// <summary>Creates the response to a request that its region did not execute.</summary>
     public static IMessage Fail(IMessage request, Error error)
     {
         var response = TikvResponses.ResponseTo(request);
         response.RegionError = error;
-        return response;
-    }
-
-    private static IRegionResponse WithError(IRegionResponse response, string why)
-    {
-        switch (response)
-        {
-            case IErrorTextResponse text:
-                text.Error = why;
-                return response;
-            case IKeyErrorResponse or IKeyErrorsResponse or IPairsResponse:
-                return WithError(response, new KeyError { Abort = why });
-            default:
-                response.RegionError = RegionErrors.Other(why);
-                return response;
-        }
-    }
-
-    private static IRegionResponse WithError(IRegionResponse response, KeyError error)
-    {
-        if (response is IKeyErrorResponse one)
-            one.Error = error;
-        else if (response is IKeyErrorsResponse many)
-            many.Errors.Add(error);
-        // Transactional reads have both fields. Set both, because some clients only look at the pairs.
-        if (response is IPairsResponse pairs)
-            pairs.Rows.Add(new KvPair { Error = error });
         return response;
     }
 }

@@ -59,4 +59,7 @@ internal class StoreUnreachableException(string address, string reason, bool isB
 {
     /// <summary>True if too many requests are already waiting for the store. This says nothing about the network.</summary>
     public bool IsBusy { get; } = isBusy;
+
+    /// <summary>The message without the address.</summary>
+    public string Reason { get; } = reason;
 }

@@ -205,6 +205,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
 
     private async Task OnRegionErrorAsync(Call call, Protocol.Errorpb.Error error, CachedRegion region, Protocol.Metapb.Peer peer)
     {
+        if (Protocol.Errors.PermissionDenied.Is(error.Message))
+            throw call.Refused(error.Message);
         var text = $"region {region.Region.Id} on store {peer.StoreId}: {error.Message}";
         var reaction = RegionErrorPolicy.React(error, region, peer, Cache, keys);
         call.Failed(reaction.Problem, text, error);

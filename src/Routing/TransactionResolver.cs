@@ -56,7 +56,8 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     }
 
     /// <summary>Remembers a commit of this client, whose next transaction may meet its locks before they are gone.</summary>
-    public void NoteOwnCommit(ulong startTs, ulong commitTs) => _decided.Add(startTs, TxnStatus.Committed(commitTs) with { IsOwn = true });
+    public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) =>
+        _decided.Add(startTs, primary, TxnStatus.Committed(commitTs) with { IsOwn = true });
 
     /// <summary>Removes the locks of decided transactions.</summary>
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back.</param>
@@ -81,7 +82,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// <param name="callerStartTs">The timestamp of the read that found the lock; 0 for a write.</param>
     public async Task<TxnStatus> StatusAsync(ILockRequests requests, LockInfo met, ulong callerStartTs, ulong now)
     {
-        if (_decided.Find(met.LockVersion) is { } known)
+        if (_decided.Find(met.LockVersion, met.PrimaryLock) is { } known)
             return known;
         // A write must wait for a valid primary lock. A read asks the store nevertheless, because the lock may not concern it.
         if (callerStartTs == 0 && met.Key == met.PrimaryLock && !HasExpired(met, now))
@@ -120,6 +121,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
                 case { PrimaryMismatch: not null } when isPessimistic:
                     // The transaction has chosen another primary key since it took this lock. It will notice that the lock is gone.
                     return TxnStatus.RolledBack with { IsForStaleLock = true };
+                case { PrimaryMismatch: not null } when !met.Key.IsEmpty:
+                    // No correct client prewrites locks that name different primary keys. Nothing else would ever remove this one.
+                    return HasExpired(met, now) ? TxnStatus.RolledBack with { IsForStaleLock = true } : new TxnStatus(TxnState.Open);
                 case { } error:
                     throw requests.ToException(error);
             }
@@ -141,7 +145,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         var first = locks[0];
         var isPessimistic = first.LockType == Op.PessimisticLock;
         // Pessimistic locks do not tell the size of their transaction.
-        var isWhole = isPessimistic ? resolveLater is not null && !status.IsForStaleLock : first.TxnSize >= LargeTransaction;
+        var isWhole = !status.IsForStaleLock && (isPessimistic ? resolveLater is not null : first.TxnSize >= LargeTransaction);
         return requests.SendAllAsync(locks.Select(l => l.Key), share => isPessimistic
             ? new PessimisticRollbackRequest
             {
@@ -166,7 +170,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         // about the others. The same is true if a caller has named the primary key, and not a lock: it may be the wrong key.
         if (status.State == TxnState.Committed || (!met.Key.IsEmpty && response.Action is not
             (Protocol.Kvrpcpb.Action.TtlexpirePessimisticRollback or Protocol.Kvrpcpb.Action.LockNotExistDoNothing)))
-            _decided.Add(met.LockVersion, status);
+            _decided.Add(met.LockVersion, met.PrimaryLock, status);
         return status;
     }
 
@@ -193,7 +197,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             return null;
         var status = committedAt > 0 ? TxnStatus.Committed(committedAt)
             : isRolledBack ? TxnStatus.RolledBack : TxnStatus.Committed(minCommitTs);
-        _decided.Add(primary.LockVersion, status);
+        _decided.Add(primary.LockVersion, primary.PrimaryLock, status);
         resolveLater?.Invoke(
             [
                 .. primary.Secondaries.Append(primary.Key)

@@ -1,3 +1,5 @@
+using Google.Protobuf;
+
 namespace TiKvActors.Routing;
 
 internal enum TxnState
@@ -34,29 +36,30 @@ internal readonly record struct TxnStatus(TxnState State, ulong CommitTs = 0, bo
 }
 
 /// <summary>
-/// Caches the outcomes of the transactions that were decided last, by start timestamp. An outcome never changes. Thread-safe.
+/// Caches the outcomes of the transactions that were decided last. An outcome never changes. The start timestamp alone is no proof of
+/// identity: a client can use that of a transaction in another keyspace, to have its own outcome applied there. Thread-safe.
 /// </summary>
 internal sealed class DecidedTransactions
 {
     private const int Capacity = 2048;
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<ulong, TxnStatus> _known = [];
-    private readonly Queue<ulong> _order = new();
+    private readonly Dictionary<(ulong StartTs, ByteString Primary), TxnStatus> _known = [];
+    private readonly Queue<(ulong StartTs, ByteString Primary)> _order = new();
 
-    public TxnStatus? Find(ulong startTs)
+    public TxnStatus? Find(ulong startTs, ByteString primary)
     {
         lock (_lock)
-            return _known.TryGetValue(startTs, out var status) ? status : null;
+            return _known.TryGetValue((startTs, primary), out var status) ? status : null;
     }
 
-    public void Add(ulong startTs, TxnStatus status)
+    public void Add(ulong startTs, ByteString primary, TxnStatus status)
     {
         lock (_lock)
         {
-            if (!_known.TryAdd(startTs, status))
+            if (!_known.TryAdd((startTs, primary), status))
                 return;
-            _order.Enqueue(startTs);
+            _order.Enqueue((startTs, primary));
             if (_order.Count > Capacity)
                 _known.Remove(_order.Dequeue());
         }

@@ -34,6 +34,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         ["/data"] = typeof(DataPage),
         ["/key"] = typeof(KeyPage),
         ["/watch"] = typeof(WatchPage),
+        ["/access"] = typeof(AccessPage),
         ["/events"] = typeof(EventsPage),
         ["/settings"] = typeof(SettingsPage),
     };
@@ -94,23 +95,24 @@ public sealed class ConsoleSite(ConsoleOptions options)
     /// <summary>Makes a change and records its outcome, even if the browser has gone meanwhile.</summary>
     private async Task<string> ApplyAsync(Change change, HttpContext http)
     {
-        var user = options.UserOf(http);
         try
         {
             var outcome = await change.ApplyAsync();
-            options.RecordAction($"{change.Title}: requested by {user} in the console");
+            options.RecordAction(http, change.Title, "done in the console");
             return outcome;
         }
         catch (TikvException e)
         {
             // The error's text may contain keys.
-            var outcome = e is UndeterminedException ? "its outcome is unknown" : "it has failed";
-            options.RecordAction($"{change.Title}: requested by {user} in the console, but {outcome}");
+            options.RecordAction(http, change.Title, e is UndeterminedException ? "its outcome is unknown" : "failed in the console");
             throw;
         }
     }
 
-    private Visit NewVisit(HttpContext http, TimeSpan timeout) => new(http, new Query(http.Request.Query), options, _cache, timeout);
+    /// <summary>A visit uses the node's certificate, so its options must not allow more than its user may do.</summary>
+    private Visit NewVisit(HttpContext http, TimeSpan timeout) => new(
+        http, new Query(http.Request.Query),
+        options.IsAdmin(http) ? options : options with { AllowsChanges = false, ReadsData = false, WritesData = false }, _cache, timeout);
 
     private async Task FailAsync(HttpContext http, Exception failure)
     {

@@ -25,6 +25,7 @@ public class DependencyTests
     [InlineData("TiKvActors.Coprocessor", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf", "Cronos")]
     [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.Access", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Etcd", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Feeds", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.ActorProtocol", "TiKvActors.Protocol", "Google.Protobuf", "Akka")]
@@ -48,7 +49,7 @@ public class DependencyTests
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "TiKvActors.Monitoring",
         "Google.Protobuf", "Akka", "Akka.Cluster", "Grpc.Core.Api", "Grpc.Net.Client", "Grpc.Net.Common", "Grpc.AspNetCore.Server",
         "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection", "TiKvActors.Etcd",
-        "TiKvActors.Feeds")]
+        "TiKvActors.Feeds", "TiKvActors.Access")]
     [InlineData(
         "TiKvActors.Hosting",
         "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",

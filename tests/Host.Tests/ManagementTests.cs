@@ -92,7 +92,7 @@ public class ManagementTests
             using var leaves = await http.DeleteAsync(new Uri($"/cluster/members/127.0.0.1:{port}", UriKind.Relative));
             Assert.Equal(HttpStatusCode.Accepted, leaves.StatusCode);
             var action = Assert.Single(events.Read(), e => e.Kind == Protocol.NodeEvent.Types.Kind.Action);
-            Assert.Equal($"Make 127.0.0.1:{port} leave: requested by 127.0.0.1 over HTTP", action.Text);
+            Assert.Equal($"Make 127.0.0.1:{port} leave: requested by 127.0.0.1; begun over HTTP", action.Text);
             await application.WaitForShutdownAsync().WaitAsync(TimeSpan.FromSeconds(60));
         }
     }

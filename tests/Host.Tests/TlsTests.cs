@@ -70,7 +70,7 @@ public sealed class TlsTests : IDisposable
             Assert.Equal(status, (await browser.SendAsync(action)).StatusCode);
         }
 
-        Assert.Contains("requested by CN=client", await browser.GetStringAsync("/events?kind=action"), StringComparison.Ordinal);
+        Assert.Contains("requested by node client", await browser.GetStringAsync("/events?kind=action"), StringComparison.Ordinal);
         Assert.Equal(0, await proxy.TerminateAsync());
     }
 

@@ -19,6 +19,12 @@ public sealed class DeadlockDetectorTests
         Assert.Empty(Report(Wait(1, 2)));
     }
 
+    [Theory]
+    [InlineData(true, 0)]
+    [InlineData(false, 1)]
+    public void Cycle_does_not_cross_keyspaces(bool hasKeyspaces, int cycles) => Assert.Equal(
+        cycles, _detector.Report([], [Wait(1, 2, "x001-victim"), Wait(2, 1, "x002-attacker")], TimeSpan.Zero, hasKeyspaces).Count());
+
     [Fact]
     public void Wait_that_has_ended_closes_no_cycle()
     {

@@ -8,7 +8,7 @@ namespace TiKvActors.Placement.Tests;
 /// <summary>The PD of a cluster with one store, and its journal.</summary>
 internal sealed class JournaledPd
 {
-    private static readonly PdConfig _config = new(1, APIVersion.V2);
+    private static readonly PdConfig _config = new(1, APIVersion.V2) { SplitsKeyspaces = true };
     private byte _incarnations;
 
     public JournaledPd()

@@ -23,8 +23,6 @@ public static class ActorTls
     /// <returns>A setup for an actor system with akka.remote.dot-netty.tcp.enable-ssl.</returns>
     public static Setup SetupOf(X509Certificate2 certificate, X509Certificate2Collection intermediates, X509ChainPolicy policy)
     {
-        policy.ApplicationPolicy.Add(new Oid(ForServers));
-        policy.ExtraStore.AddRange(intermediates);
         return new DotNettySslSetup(
             certificate, suppressValidation: false, requireMutualAuthentication: true, validateCertificateHostname: true, IsTrusted);
 
@@ -32,17 +30,23 @@ public static class ActorTls
         {
             var why = shown is null ? "it presented no certificate"
                 : errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch) ? $"its certificate ({shown.Subject}) is for another host"
-                : Problem(policy, shown, sent);
+                : WhyNotOfNode(shown, sent, intermediates, policy);
             if (why is not null)
                 log.CertificateRefused(peer, why);
             return why is null;
         }
     }
 
-    /// <returns>Why the certificate isn't trusted; null if it is.</returns>
-    private static string? Problem(X509ChainPolicy policy, X509Certificate2 shown, X509Chain? sent)
+    /// <summary>Checks whether the actor protocol accepts a certificate.</summary>
+    /// <param name="sent">The chain that came with the certificate.</param>
+    /// <returns>Why it doesn't; null if it does.</returns>
+    /// <inheritdoc cref="SetupOf" path="/param"/>
+    public static string? WhyNotOfNode(
+        X509Certificate2 shown, X509Chain? sent, X509Certificate2Collection intermediates, X509ChainPolicy policy)
     {
         using var chain = new X509Chain { ChainPolicy = policy.Clone() };
+        chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ForServers));
+        chain.ChainPolicy.ExtraStore.AddRange(intermediates);
         if (sent is not null)
             chain.ChainPolicy.ExtraStore.AddRange(sent.ChainPolicy.ExtraStore);
         return chain.Build(shown)

@@ -33,8 +33,14 @@ public static class NodeOutages
         return outages;
     }
 
-    /// <summary>Returns the shortages with which the nodes of this process still serve the clients that they have.</summary>
-    public static IReadOnlyList<string> Warnings() => FileDescriptors.HasRoomFor(ConnectionKind.Client)
-        ? []
-        : [$"the node refuses new connections of clients, because file descriptors are short (limit {FileDescriptors.Limit})"];
+    /// <summary>Returns the shortages and dangers with which a node still serves the clients that it has.</summary>
+    public static IEnumerable<string> Warnings(TikvExtension node)
+    {
+        if (!FileDescriptors.HasRoomFor(ConnectionKind.Client))
+            yield return $"the node refuses new connections of clients, because file descriptors are short (limit {FileDescriptors.Limit})";
+        if (node.CertificateWarning is { } expiry)
+            yield return expiry;
+        foreach (var warning in node.AccessWarnings)
+            yield return warning;
+    }
 }

@@ -99,7 +99,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             yield return $"a table file is damaged: {damage}. Replace the store (docs/operating/operations.md#replace-a-damaged-store)";
         else if (tikv.Counters.DamagedReplicas is > 0 and var damaged)
             yield return $"{damaged} of the store's replicas are damaged. PD replaces them; then replace the store";
-        foreach (var warning in NodeOutages.Warnings())
+        foreach (var warning in NodeOutages.Warnings(tikv))
             yield return $"{warning}. {FileDescriptors.Remedy}";
     }
 

@@ -2,6 +2,7 @@ using Akka;
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
+using Google.Protobuf;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Metrics;
 using TiKvActors.Actors.Regions;
@@ -197,6 +198,25 @@ public sealed class TikvExtension : IExtension
     /// <summary>The receiver of <see cref="FeedMessage"/>s; null while the store doesn't serve.</summary>
     public IActorRef? Feeds => Node?.Feeds;
 
+    /// <summary>PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.</summary>
+    public long? PdTime => Node?.PdTime.Milliseconds;
+
+    /// <summary>Warns of the expiry of the node's certificate; null if that is far away, or the node has none.</summary>
+    public string? CertificateWarning => CertificateExpiry.OfNode(_system);
+
+    /// <summary>What is wrong with the node's access control or its audit log, each with its remedy. The layer above sets it.</summary>
+    public IReadOnlyList<string> AccessWarnings { get; set; } = [];
+
+    /// <summary>Returns a region as this node's store has applied it; null if the store has no replica of it.</summary>
+    public Protocol.Metapb.Region? FindRegion(ulong regionId) => Node?.Services?.Ranges.FindOwned(regionId);
+
+    /// <summary>
+    /// Asks the store to resolve the locks of some transactions in a range of region keys, as their primary keys decide. It does so in the
+    /// background, unless it is busy.
+    /// </summary>
+    public void ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>
+        Node?.LockCleaner.Tell(new LockCleaner.Resolve(start, end, startTimestamps), ActorRefs.NoSender);
+
     /// <summary>
     /// Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the node has them.
     /// </summary>
@@ -254,6 +274,7 @@ public sealed class TikvExtension : IExtension
     {
         AkkaMetrics.Publish(metrics, system, Root);
         GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
+        metrics.Gauge("tikv.certificate.expiring", "1 if the node's certificate expires soon", () => CertificateWarning is null ? 0 : 1);
         if (!KeepsData)
             return;
         StoreMetrics.Publish(metrics, () => Node, Counters, Disk);

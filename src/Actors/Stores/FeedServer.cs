@@ -18,7 +18,8 @@ public abstract record FeedMessage(IFeedClient Client)
     public sealed record Open(IFeedClient Client) : FeedMessage(Client);
 
     /// <param name="Handled">Called when the request has left the mailbox.</param>
-    public sealed record Request(IFeedClient Client, ChangeDataRequest Content, Action Handled) : FeedMessage(Client);
+    /// <param name="Denial">Why the client may not make the subscription that it asks for; null if it may.</param>
+    public sealed record Request(IFeedClient Client, ChangeDataRequest Content, Action Handled, string? Denial) : FeedMessage(Client);
 
     /// <summary>The last message to the client has left.</summary>
     public sealed record Sent(IFeedClient Client) : FeedMessage(Client);
@@ -105,7 +106,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
                         Signal.Tick, Signal.Tick, _services.Settings.Feeds.ProgressInterval / FeedHub.TicksPerInterval);
                 break;
             case FeedMessage.Request request:
-                _hub.Handle(request.Client, request.Content);
+                _hub.Handle(request.Client, request.Content, request.Denial);
                 request.Handled();
                 break;
             case FeedMessage.Sent sent:

@@ -27,6 +27,9 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// <param name="ByRegion">The oldest lock that will commit something.</param>
     public sealed record Blockers(IReadOnlyDictionary<ulong, LockRecord> ByRegion);
 
+    /// <summary>Asks to resolve the locks of some transactions in a range of region keys, for a user who may only read.</summary>
+    public sealed record Resolve(ByteString Start, ByteString End, IReadOnlySet<ulong> StartTimestamps);
+
     private sealed class Poll
     {
         public static readonly Poll Instance = new();
@@ -48,6 +51,9 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private readonly CancellationTokenSource _end = new();
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isCleaning;
+
+    /// <summary>Whether a poll has come during other work. It goes first then, so that readers can't keep it from ever running.</summary>
+    private bool _isPollDue;
 
     /// <summary>
     /// The key at which the next run starts. Continuing there ensures that locks which can't be resolved don't hide the ones after them.
@@ -89,8 +95,10 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case Poll when !_isCleaning && _services.HasTransactions:
-                Clean(Find());
+            case Poll when _services.HasTransactions:
+                _isPollDue = _isCleaning;
+                if (!_isCleaning)
+                    Clean(Find());
                 break;
             case Unblock unblock:
                 var blockers = new Dictionary<ulong, LockRecord>();
@@ -104,7 +112,10 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 }
 
                 break;
-            case Poll:
+            case Resolve resolve when !_isCleaning && !_isPollDue && _services.HasTransactions:
+                Clean(FindOf(resolve));
+                break;
+            case Poll or Resolve:
                 break;
             case LocklessRangesRequest request:
                 using (var snapshot = _services.Engines.Data.NewSnapshot())
@@ -128,7 +139,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 if (cleaned.Locks > 0)
                     _log.LocksResolved(cleaned.Locks);
                 _services.Counters.Locks.Expired.Add(cleaned.Locks);
-                if (!_next.IsEmpty)
+                if (!_next.IsEmpty || _isPollDue)
                     Self.Tell(Poll.Instance);
                 break;
             default:
@@ -177,6 +188,14 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         }
 
         return expired;
+    }
+
+    private List<LockInfo> FindOf(Resolve wanted)
+    {
+        using var snapshot = _services.Engines.Data.NewSnapshot();
+        using var reader = new MvccReader(snapshot);
+        var found = reader.ReadLocks(wanted.Start, wanted.End).Where(l => wanted.StartTimestamps.Contains(l.Lock.StartTs));
+        return [.. found.Take(MaxLocks).Select(l => l.Lock.ToLockInfo(l.Key.Span))];
     }
 
     private static long ExpiryOf(LockRecord found) => TimestampLayout.Physical((long)found.StartTs) + (long)found.TtlMs;

@@ -78,6 +78,9 @@ internal sealed class NodeState(
     /// <summary>The <see cref="FeedServer"/>; null while it isn't running.</summary>
     public IActorRef? Feeds { get; set; }
 
+    /// <summary>The store's <see cref="Stores.LockCleaner"/>; it drops all messages until the store serves.</summary>
+    public IActorRef LockCleaner { get; set; } = ActorRefs.Nobody;
+
     /// <summary>Null until the store serves, and after it has been removed.</summary>
     public StoreServices? Services
     {

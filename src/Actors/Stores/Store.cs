@@ -21,7 +21,6 @@ internal sealed partial class Store : PeerSupervisor
     private readonly string _address;
     private readonly ClientAddresses _clients;
     private IActorRef _collector = ActorRefs.Nobody;
-    private IActorRef _lockCleaner = ActorRefs.Nobody;
 
     public Store(TikvSettings settings, NodeState node, string address, ClientAddresses clients) : base(settings, node, NodePaths.StoreName)
     {
@@ -33,7 +32,7 @@ internal sealed partial class Store : PeerSupervisor
     public static Props Props(TikvSettings settings, NodeState node, string address, ClientAddresses clients) =>
         Akka.Actor.Props.Create(() => new Store(settings, node, address, clients)).WithDispatcher("tikv.dispatchers.store");
 
-    protected override bool IsRestartable(IActorRef child) => child.Equals(_node.Feeds) || child.Equals(_lockCleaner);
+    protected override bool IsRestartable(IActorRef child) => child.Equals(_node.Feeds) || child.Equals(_node.LockCleaner);
 
     protected override void PreStart()
     {
@@ -92,8 +91,8 @@ internal sealed partial class Store : PeerSupervisor
         Become(Serving);
         _node.Services = _services;
         _collector = Context.ActorOf(GarbageCollector.Props(_services, _node.SafePoints, _settings.Collector), "garbage");
-        _lockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.Collector.LockCheckInterval), "locks");
-        _node.Feeds = Context.ActorOf(FeedServer.Props(_services, _lockCleaner), "feeds");
+        _node.LockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.Collector.LockCheckInterval), "locks");
+        _node.Feeds = Context.ActorOf(FeedServer.Props(_services, _node.LockCleaner), "feeds");
         StartTicks();
         BeginRegistration();
         _node.Engines.Data.Damaged.PipeTo(Self, success: _ => Heartbeat.Instance);
@@ -111,7 +110,7 @@ internal sealed partial class Store : PeerSupervisor
                 Sender.Tell(Statistics());
                 break;
             case LocklessRangesRequest:
-                _lockCleaner.Forward(message);
+                _node.LockCleaner.Forward(message);
                 break;
             default:
                 if (!OnPeerMessage(message) && !OnRound(message) && !OnPlacement(message))

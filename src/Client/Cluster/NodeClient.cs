@@ -76,6 +76,10 @@ internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport t
             throw new ServerErrorException(
                 $"{endpoint} does not support {request.Descriptor.Name}: it is TiKV's PD, or a node of another version");
         }
+        catch (NodeUnreachableException e) when (e.Status == StatusCode.PermissionDenied)
+        {
+            throw call.Refused(e.Reason);
+        }
         catch (NodeUnreachableException e)
         {
             var arrived = delivery.MayHaveArrived();

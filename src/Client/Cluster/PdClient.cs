@@ -68,10 +68,11 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 {
                     { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
                     { WasCutOff: true } when environment.Options.Tls is not null =>
-                        $"{answer.Problem}; is this a PD port with TLS, and do both sides trust each other's certificates?",
+                        $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the other one trusts, "
+                        + "and has neither expired?",
                     // Typical for the port of the actor protocol, which nodes use among themselves.
                     { WasCutOff: true } =>
-                        $"{endpoint} does not speak gRPC, or has just stopped; if it is the port of the actor protocol, "
+                        $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of the actor protocol, "
                         + $"use the node's PD port (usually {Endpoint.DefaultPort})",
                     _ => answer.Problem,
                 });
@@ -240,6 +241,10 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         catch (OperationCanceledException)
         {
             return new(null, $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s");
+        }
+        catch (NodeUnreachableException e) when (e.Status == StatusCode.PermissionDenied)
+        {
+            throw call.Refused(e.Reason);
         }
         catch (NodeUnreachableException e)
         {

@@ -239,7 +239,7 @@ internal sealed class Committer
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
     private ulong CommitLocksInBackground(ulong commitTs, IEnumerable<ByteString> locked)
     {
-        _cluster.Locks.NoteOwnCommit(_startTs, commitTs);
+        _cluster.Locks.NoteOwnCommit(_startTs, _primary, commitTs);
         var keys = ShareItem.Of(locked);
         if (keys.Count > 0)
             _cluster.Background.Run(() => _cluster.SendAllAsync(

@@ -45,7 +45,7 @@ internal sealed class LockResolver
     }
 
     /// <inheritdoc cref="TransactionResolver.NoteOwnCommit"/>
-    public void NoteOwnCommit(ulong startTs, ulong commitTs) => _transactions.NoteOwnCommit(startTs, commitTs);
+    public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) => _transactions.NoteOwnCommit(startTs, primary, commitTs);
 
     /// <summary>Handles the locks that a write has found: removes the locks of decided transactions.</summary>
     /// <returns>A lock that could not be removed; null if there is none.</returns>

@@ -125,7 +125,9 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     {
         _open.Remove(subscription);
         _unacknowledgedBytes.Remove(subscription.Connection);
-        if (failure.Status is Grpc.Core.StatusCode.Unimplemented or Grpc.Core.StatusCode.PermissionDenied)
+        if (failure.Status is Grpc.Core.StatusCode.PermissionDenied)
+            throw new PermissionDeniedException($"the watch was refused by {failure.Message}");
+        if (failure.Status is Grpc.Core.StatusCode.Unimplemented)
             throw new ServerErrorException($"the watch was refused by {failure.Message}");
         state.Fail(subscription.Span, $"the store at {failure.Message}");
     }

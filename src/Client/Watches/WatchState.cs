@@ -236,6 +236,8 @@ internal sealed class WatchState
     private string Explain(Error error) => error switch
     {
         { HistoryLost.Length: > 0 } => throw HistoryLostException.After(_position.CommitTs, error.HistoryLost),
+        _ when Protocol.Errors.PermissionDenied.Is(error.Refusal) =>
+            throw new PermissionDeniedException($"the watch was refused: {error.Refusal}"),
         { Refusal.Length: > 0 } => throw new InvalidRequestException($"the watch was refused: {error.Refusal}"),
         { ServerIsBusy: { } busy } => busy.Reason,
         { Congested: not null } => "the watcher has fallen behind, and catches up",

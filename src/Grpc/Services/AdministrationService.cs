@@ -108,6 +108,12 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<ListFeedsResponse> ListFeeds(ListFeedsRequest request, ServerCallContext context) =>
         actors.AskPdAsync<ListFeedsResponse>(request, context);
 
+    public override Task<GetAccessResponse> GetAccess(GetAccessRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<GetAccessResponse>(request, context);
+
+    public override Task<ChangeAccessResponse> ChangeAccess(ChangeAccessRequest request, ServerCallContext context) =>
+        new AccessChanges(actors).MakeAsync(request, context);
+
     public override Task<StoreStatistics> GetStoreStatistics(StoreStatisticsRequest request, ServerCallContext context) =>
         AskStoreAsync<StoreStatistics>(request.StoreId, "store", request, context);
 

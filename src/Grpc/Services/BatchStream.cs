@@ -47,13 +47,18 @@ internal sealed class BatchStream
         }
     }
 
-    public async Task SubmitAsync(BatchCommandsRequest batch, CancellationToken cancellation)
+    /// <param name="refusals">The answers to further requests, which don't go to the gateway.</param>
+    public async Task SubmitAsync(BatchCommandsRequest batch, CancellationToken cancellation, BatchCommandsResponse? refusals = null)
     {
         while (!HasRoom)
             await _room.WaitAsync(cancellation);
-        Interlocked.Add(ref _open, batch.RequestIds.Count);
-        Interlocked.Add(ref _unanswered, batch.RequestIds.Count);
-        _kv.Tell(new MeteredRequest(batch, _memory), _actor);
+        var count = batch.RequestIds.Count + (refusals?.RequestIds.Count ?? 0);
+        Interlocked.Add(ref _open, count);
+        Interlocked.Add(ref _unanswered, count);
+        if (refusals is not null)
+            _actor.Tell(new MeteredResponses(refusals, ReservedBytes: 0));
+        if (batch.RequestIds.Count > 0)
+            _kv.Tell(new MeteredRequest(batch, _memory), _actor);
     }
 
     /// <summary>

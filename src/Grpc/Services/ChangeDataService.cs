@@ -1,8 +1,10 @@
 using System.Threading.Channels;
 using Akka.Actor;
 using Grpc.Core;
+using TiKvActors.Access;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Feeds;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Protocol.Cdcpb;
 
 namespace TiKvActors.Grpc.Services;
@@ -13,7 +15,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
     public override Task EventFeed(
         IAsyncStreamReader<ChangeDataRequest> requestStream, IServerStreamWriter<ChangeDataEvent> responseStream,
         ServerCallContext context) =>
-        new Connection(actors.Feeds).RunAsync(requestStream, responseStream, context.CancellationToken);
+        new Connection(actors.Feeds, StreamPermit.Of(context)).RunAsync(requestStream, responseStream, context.CancellationToken);
 
     public override Task EventFeedV2(
         IAsyncStreamReader<ChangeDataRequest> requestStream, IServerStreamWriter<ChangeDataEvent> responseStream, ServerCallContext context)
@@ -25,7 +27,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             : EventFeed(requestStream, responseStream, context);
     }
 
-    private sealed class Connection(IActorRef feeds) : IFeedClient
+    private sealed class Connection(IActorRef feeds, StreamPermit? permit) : IFeedClient
     {
         private const int MaxWaitingRequests = 64;
 
@@ -65,14 +67,22 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
                 if (isFirst && Version.TryParse(requests.Current.Header?.TicdcVersion.TrimStart('v').Split('-')[0], out var version))
                     _batchesResolved = version >= _firstWithBatches;
                 await _room.WaitAsync(cancellation);
-                feeds.Tell(new FeedMessage.Request(this, requests.Current, () => _room.Release()));
+                feeds.Tell(new FeedMessage.Request(this, requests.Current, () => _room.Release(), WhyDenied(requests.Current)));
             }
         }
+
+        private string? WhyDenied(ChangeDataRequest request) =>
+            request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
+                ? permit?.Require(rules => KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
+                    ? new Need(Level.Read, keyspace)
+                    : new Need(Level.Admin))
+                : null;
 
         private async Task WriteAsync(IServerStreamWriter<ChangeDataEvent> responses, CancellationToken cancellation)
         {
             await foreach (var message in _messages.Reader.ReadAllAsync(cancellation))
             {
+                cancellation.ThrowIfCancellationRequested();
                 // A client that doesn't read must not keep a message in memory after its stream was aborted.
                 foreach (var part in _batchesResolved ? BatchResolved(message) : [message])
                     await responses.WriteAsync(part, _aborted.Token);

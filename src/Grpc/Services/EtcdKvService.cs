@@ -9,7 +9,7 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
 {
     public override async Task<RangeResponse> Range(RangeRequest request, ServerCallContext context)
     {
-        if (SafePointKey.IsReadBy(request))
+        if (SavedSafePoint.IsReadBy(request))
             return await safePoint.ReadAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
         var answer = await ExecuteAsync(new RequestOp { RequestRange = request }, context);
         return new RangeResponse(answer.Operation.ResponseRange) { Header = answer.Header };
@@ -17,7 +17,7 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
 
     public override async Task<PutResponse> Put(PutRequest request, ServerCallContext context)
     {
-        if (SafePointKey.IsWrittenBy(request))
+        if (SavedSafePoint.IsWrittenBy(request))
             return await safePoint.WriteAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
         var answer = await ExecuteAsync(new RequestOp { RequestPut = request }, context);
         return new PutResponse(answer.Operation.ResponsePut) { Header = answer.Header };

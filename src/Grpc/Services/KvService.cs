@@ -1,6 +1,8 @@
 using Google.Protobuf;
 using Grpc.Core;
+using TiKvActors.Access;
 using TiKvActors.Actors.Gateway;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Storage.Resources;
@@ -8,8 +10,12 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>.</summary>
-internal sealed class KvService(NodeActors actors, StoreCallRules rules) : Tikv.TikvBase
+/// <param name="access">Checks the requests in batches; <see cref="CallGuard"/> checks all others. Null: none are checked.</param>
+internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAccess? access = null) : Tikv.TikvBase
 {
+    /// <summary>A refusal is a hundred times as large as the smallest request, so a batch may cause only this many.</summary>
+    private const int MaxRefusals = 32_768;
+
     /// <summary>How often clients of streams are told the store's health.</summary>
     private static readonly TimeSpan _healthInterval = TimeSpan.FromSeconds(1);
 
@@ -181,19 +187,47 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules) : Tikv.
     private async Task SubmitAllAsync(
         IAsyncStreamReader<BatchCommandsRequest> requests, BatchStream stream, ServerCallContext context, CancellationToken cancellation)
     {
+        var caller = Callers.Of(context.GetHttpContext());
         while (await requests.MoveNext(cancellation).ConfigureAwait(false))
         {
-            var (batch, left) = (requests.Current, CallTime.Of(context).Left);
+            var (batch, refusals) = Screen(caller, requests.Current);
+            var left = CallTime.Of(context).Left;
             foreach (var request in batch.Requests)
             {
                 if (request.Message() is IRegionRequest message)
                     rules.Prepare(message, left);
             }
 
-            await stream.SubmitAsync(batch, cancellation).ConfigureAwait(false);
+            await stream.SubmitAsync(batch, cancellation, refusals).ConfigureAwait(false);
         }
 
         stream.End();
+    }
+
+    /// <summary>Divides a batch into the requests that go on to the store, and the answers to the others, if there are any.</summary>
+    private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(Caller caller, BatchCommandsRequest batch)
+    {
+        var (admitted, refusals) = (batch, default(BatchCommandsResponse));
+        for (var i = 0; i < batch.RequestIds.Count; i++)
+        {
+            var request = i < batch.Requests.Count ? batch.Requests[i] : new BatchCommandsRequest.Types.Request();
+            if (request.Message() is IRegionRequest message && access?.Screen(caller, message) is { } answer)
+            {
+                if (refusals is null)
+                    admitted = new() { Requests = { batch.Requests.Take(i) }, RequestIds = { batch.RequestIds.Take(i) } };
+                (refusals ??= new()).Responses.Add(BatchCommandsCases.ToResponse(answer));
+                refusals.RequestIds.Add(batch.RequestIds[i]);
+                if (refusals.RequestIds.Count > MaxRefusals)
+                    throw RpcErrors.Of(StatusCode.ResourceExhausted, $"more than {MaxRefusals} requests of one batch were refused");
+            }
+            else if (refusals is not null)
+            {
+                admitted.Requests.Add(request);
+                admitted.RequestIds.Add(batch.RequestIds[i]);
+            }
+        }
+
+        return (admitted, refusals);
     }
 
     private Func<BatchCommandsResponse, Task> CreateBatchWriter(IServerStreamWriter<BatchCommandsResponse> responses)

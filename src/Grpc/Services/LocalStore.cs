@@ -2,6 +2,7 @@ using Akka.Actor;
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage.Resources;
 
@@ -12,7 +13,7 @@ namespace TiKvActors.Grpc.Services;
 /// copied, so the store and its client never share a message or its bytes. Thread-safe.
 /// </summary>
 /// <param name="address">host:port under which PD lists the store.</param>
-internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, string address, int maxRequestBytes)
+internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, NodeAccess access, string address, int maxRequestBytes)
 {
     private volatile WatchedGateway? _gateway;
 
@@ -30,6 +31,8 @@ internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, string
         if (bytes.Length > maxRequestBytes)
             throw RpcErrors.Of(StatusCode.ResourceExhausted, $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receive-size");
         var copy = (IRegionRequest)request.Descriptor.Parser.ParseFrom(bytes);
+        if (access.Screen(Callers.InProcess, copy) is { } refusal)
+            return refusal;
         rules.Prepare(copy, timeout);
 
         using var memory = new MemoryAccount(gateway.ResponseMemory);

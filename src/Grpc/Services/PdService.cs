@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using Grpc.Core;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
@@ -206,6 +207,8 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         {
             while (await requests.MoveNext(cancellation).ConfigureAwait(false))
             {
+                if (StreamPermit.Of(context) is { } permit)
+                    await permit.PaceAsync(requests.Current, cancellation).ConfigureAwait(false);
                 var answer = AskInStreamAsync<TResponse>(requests.Current, CallTime.Of(context));
                 await open.Writer.WriteAsync(answer, cancellation).ConfigureAwait(false);
             }

@@ -9,18 +9,11 @@ using ResponseHeader = TiKvActors.Protocol.Etcdserverpb.ResponseHeader;
 namespace TiKvActors.Grpc.Services;
 
 /// <summary>
-/// The key of etcd in which client-go and TiDB keep the transactions' safe point. It is not stored with the other keys, but stands for PD's
-/// safe point. So clients see the same value whoever collects garbage.
+/// Serves the <see cref="SavedSafePoint"/>. That key is not stored with the other keys, but stands for PD's safe point. So clients see the
+/// same value whether PD or TiDB collects garbage.
 /// </summary>
 internal sealed class SafePointKey(NodeActors actors)
 {
-    private static ReadOnlySpan<byte> Key => "/tidb/store/gcworker/saved_safe_point"u8;
-
-    /// <summary>Whether a request reads the key alone. A client of a keyspace puts a prefix before it.</summary>
-    public static bool IsReadBy(RangeRequest request) => request.RangeEnd.IsEmpty && request.Key.Span.EndsWith(Key);
-
-    public static bool IsWrittenBy(PutRequest request) => request.Key.Span.EndsWith(Key);
-
     public async Task<RangeResponse> ReadAsync(RangeRequest request, ResponseHeader header, ServerCallContext context)
     {
         var response = new RangeResponse { Header = header };
@@ -38,7 +31,7 @@ internal sealed class SafePointKey(NodeActors actors)
     /// <summary>Advances the safe point, at most to the lowest barrier. It never goes back: an older timestamp changes nothing.</summary>
     public async Task<PutResponse> WriteAsync(PutRequest request, ResponseHeader header, ServerCallContext context)
     {
-        if (request.Key.Length != Key.Length)
+        if (request.Key.Length != SavedSafePoint.Key.Length)
             throw RpcErrors.Of(StatusCode.FailedPrecondition, "a keyspace has no safe point of its own: all keyspaces share one");
         if (!ulong.TryParse(request.Value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var target))
             throw RpcErrors.Of(StatusCode.InvalidArgument, $"\"{request.Value.ToStringUtf8()}\" is not a timestamp");

@@ -49,7 +49,8 @@ internal sealed class TlsFiles
     }
 
     /// <summary>Returns the options of one handshake. They reflect changes of the files after a second at most.</summary>
-    public SslServerAuthenticationOptions ForHandshake()
+    /// <param name="accepted">Gets the client's certificate if it is trusted, and whether the actor protocol would accept it, too.</param>
+    public SslServerAuthenticationOptions ForHandshake(Action<X509Certificate2, bool> accepted)
     {
         var loaded = ReloadIfChanged();
         return new SslServerAuthenticationOptions
@@ -57,6 +58,13 @@ internal sealed class TlsFiles
             ServerCertificateContext = loaded.Certificate,
             ClientCertificateRequired = loaded.ClientPolicy is not null,
             CertificateChainPolicy = loaded.ClientPolicy,
+            RemoteCertificateValidationCallback = loaded.ClientPolicy is not { } policy ? null : (_, shown, sent, errors) =>
+            {
+                if (errors != SslPolicyErrors.None || shown is not X509Certificate2 certificate)
+                    return false;
+                accepted(certificate, ActorTls.WhyNotOfNode(certificate, sent, loaded.Chain, policy) is null);
+                return true;
+            },
             // With a resumed session, the client's certificate would not be checked against authorities that have changed.
             AllowTlsResume = false,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
@@ -98,7 +106,7 @@ internal sealed class TlsFiles
     {
         var certificate = X509Certificate2.CreateFromPem(contents.Certificate, contents.Key);
         var context = SslStreamCertificateContext.Create(certificate, ChainOf(contents), offline: true);
-        return new Loaded(context, contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
+        return new Loaded(context, ChainOf(contents), contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
     }
 
     private static X509Certificate2Collection ChainOf(Contents contents)
@@ -130,5 +138,5 @@ internal sealed class TlsFiles
 
     private sealed record Contents(string Certificate, string Key, string? ClientAuthority);
 
-    private sealed record Loaded(SslStreamCertificateContext Certificate, X509ChainPolicy? ClientPolicy);
+    private sealed record Loaded(SslStreamCertificateContext Certificate, X509Certificate2Collection Chain, X509ChainPolicy? ClientPolicy);
 }

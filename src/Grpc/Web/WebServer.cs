@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Grpc.Web;
@@ -29,15 +30,24 @@ public static class WebServer
     }
 
     /// <summary>Makes a port speak TLS, with the version of HTTP that a client chooses.</summary>
+    /// <param name="access">Is told of the clients' certificates; null if the port checks no access.</param>
     /// <param name="report">Called, on any thread, when changed files cannot be used. The former certificates stay in use.</param>
     /// <exception cref="IOException">The files cannot be used.</exception>
-    public static Action<ListenOptions> WithTls(TlsSettings settings, Action<string, Exception?> report)
+    public static Action<ListenOptions> WithTls(TlsSettings settings, NodeAccess? access, Action<string, Exception?> report)
     {
         var files = new TlsFiles(settings, report, TimeProvider.System);
         return options =>
         {
             options.Protocols = HttpProtocols.Http1AndHttp2;
-            options.UseHttps(new TlsHandshakeCallbackOptions { OnConnection = _ => new(files.ForHandshake()) });
+            options.UseHttps(new TlsHandshakeCallbackOptions
+            {
+                OnConnection = handshake => new(files.ForHandshake((certificate, isOfNode) =>
+                {
+                    var caller = Callers.Of(certificate, isOfNode, handshake.Connection.RemoteEndPoint);
+                    handshake.Connection.Features.Set(caller);
+                    access?.NoteCertificate(caller, certificate);
+                })),
+            });
             options.Use(next => connection =>
             {
                 if (connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true)

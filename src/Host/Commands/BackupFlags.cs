@@ -1,6 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
-using System.Text.RegularExpressions;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
@@ -8,7 +6,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>The arguments and options that the commands for backups share. Each command adds those that it takes.</summary>
-internal sealed partial class BackupFlags
+internal sealed class BackupFlags
 {
     public Argument<string> Location { get; } = new("LOCATION")
     {
@@ -84,7 +82,7 @@ internal sealed partial class BackupFlags
     {
         null => null,
         "unlimited" => 0,
-        var text when BytesOf(text) is >= 1024 and var bytes => bytes,
+        var text when ByteSizes.TryParse(text) is >= 1024 and var bytes => bytes,
         var text => throw new CommandException(ExitCode.BadUsage, $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"),
     };
 
@@ -103,16 +101,4 @@ internal sealed partial class BackupFlags
         Progress = display,
         OnNotice = display.Notice,
     };
-
-    private static long? BytesOf(string text)
-    {
-        if (Size().Match(text) is not { Success: true, Groups: var parts })
-            return null;
-        var power = "KMG".IndexOf(parts["unit"].Value, StringComparison.OrdinalIgnoreCase) + 1;
-        var unit = Math.Pow(parts["binary"].Success ? 1024 : 1000, power);
-        return (long)(double.Parse(parts["count"].Value, CultureInfo.InvariantCulture) * unit);
-    }
-
-    [GeneratedRegex(@"\A(?<count>[0-9]{1,7}(\.[0-9]+)?) ?(?<unit>[KMG])(?<binary>i)?B(/s)?\z", RegexOptions.IgnoreCase)]
-    private static partial Regex Size();
 }

@@ -29,6 +29,8 @@ internal static class CtlCommand
             CompactCommand.Create(_common),
             LockCommand.Create(_common, _keys),
             KeyspaceCommand.Create(_common),
+            new AccessCommand(_common).CreateUser(),
+            new AccessCommand(_common).CreateAccess(),
             MvccCommand.Create(_common, _keys),
             FlashbackCommand.Create(_common, _keys),
             ImportCommand.Create(_common),

@@ -14,7 +14,7 @@ namespace TiKvActors.Host.Commands;
 internal static class KeyspaceCommand
 {
     public static Command Create(CommonOptions common) =>
-        new("keyspace", "Keyspaces (API mode v2): create, list, show, disable, enable\n\nExample: ./tkv ctl keyspace list")
+        new("keyspace", "Keyspaces (API mode v2): create, list, show, disable, enable, limit\n\nExample: ./tkv ctl keyspace list")
         {
             New(common),
             List(common),
@@ -26,6 +26,7 @@ internal static class KeyspaceCommand
             KeyspaceSubcommand(
                 common, "enable", "Let clients open a disabled keyspace again; exit status 3 if it does not exist",
                 (admin, found, cancellation) => admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Enabled, cancellation)),
+            new AccessCommand(common).CreateLimit(),
         };
 
     private static Command New(CommonOptions common)

@@ -74,12 +74,13 @@ internal static class PlaygroundCommand
             if (result.Tokens is [{ Value: var path }] && !File.Exists(path))
                 result.AddError($"--tidb needs the path of the program tidb-server, and there is no file {path}");
         });
+        var tls = new Option<bool>("--tls") { Description = "Use TLS on all ports, with new certificates in the data directory" };
         var noGrpc = NoGrpc();
         var config = ConfigFile();
         var set = ServerCommand.Setting();
         var command = new Command(
             "playground", "Run a whole cluster on this machine until Ctrl-C\n\nExample: ./tkv playground --demo")
-            { demo, tidb, stores, pds, data, ephemeral, api, portOffset, noGrpc, processes, config, set };
+            { demo, tidb, stores, pds, data, ephemeral, api, portOffset, tls, noGrpc, processes, config, set };
         var sites = new SiteFlags();
         sites.AddTo(command);
         command.Validators.Add(result =>
@@ -90,6 +91,8 @@ internal static class PlaygroundCommand
                 result.AddError("--demo cannot be used with --no-grpc, or with another --api than v2");
             if (result.GetResult(tidb) != null && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: "v1ttl" }]))
                 result.AddError("--tidb cannot be used with --no-grpc or --api v1ttl");
+            if (result.GetResult(tidb) != null && result.GetValue(tls))
+                result.AddError("--tidb cannot be used with --tls");
         });
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -110,6 +113,7 @@ internal static class PlaygroundCommand
                 // The demo has raw and transactional keys, so the stores must refuse a directory of another mode.
                 ApiMode = isDemo ? "v2" : parsed.GetValue(api),
                 IsDemo = isDemo,
+                CreatesCertificates = parsed.GetValue(tls),
                 TidbProgram = parsed.GetValue(tidb)?.FullName,
                 PortOffset = parsed.GetValue(portOffset),
                 HasGrpc = !parsed.GetValue(noGrpc),
@@ -117,7 +121,7 @@ internal static class PlaygroundCommand
                 ConfigFile = parsed.GetValue(config)?.FullName,
                 Settings = parsed.GetValue(set) ?? [],
             };
-            if (layout is not null && PlaygroundAddress.GrpcOf(1, options).Common.Tls is not null)
+            if (layout is not null && (options.CreatesCertificates || PlaygroundAddress.GrpcOf(1, options).Common.Tls is not null))
                 throw new CommandException(ExitCode.BadUsage, "--sites cannot be used with TLS, which hides the sender's site");
             var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
             await using var cluster = new PlaygroundCluster(options, output);

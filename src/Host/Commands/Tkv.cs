@@ -70,6 +70,7 @@ public static class Tkv
             PlaygroundCommand.Create(),
             PlaygroundCommand.CreateNode(),
             ServerCommand.Create(),
+            CertCommand.Create(),
             RawCommand.Create(),
             TxnCommand.Create(),
             new WatchCommand().Create(),

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using TiKvActors.Client;
+using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
@@ -18,18 +19,23 @@ internal sealed class TlsOptions
         command.Add(_key);
     }
 
-    /// <returns>Null if none of the options is given.</returns>
+    /// <returns>Null if none of the options is given, and none of their environment variables.</returns>
     public TikvTlsOptions? Read(ParseResult parsed)
     {
-        var (authority, certificate, key) = (parsed.GetValue(_cacert), parsed.GetValue(_cert), parsed.GetValue(_key));
+        var (authority, certificate, key) = (PathOf(parsed, _cacert), PathOf(parsed, _cert), PathOf(parsed, _key));
         return authority is null && certificate is null && key is null ? null : new TikvTlsOptions
         {
-            AuthorityFile = authority?.FullName,
-            CertificateFile = certificate?.FullName,
-            KeyFile = key?.FullName,
+            AuthorityFile = authority,
+            CertificateFile = certificate,
+            KeyFile = key,
         };
     }
 
+    private static string? PathOf(ParseResult parsed, Option<FileInfo?> option) =>
+        parsed.GetValue(option)?.FullName ?? SystemText.Variable(VariableOf(option.Name));
+
+    private static string VariableOf(string option) => $"TKV_{option.TrimStart('-').ToUpperInvariant()}";
+
     private static Option<FileInfo?> PemFile(string name, string description) =>
-        new(name) { Description = $"{description} (PEM)", HelpName = "FILE", Recursive = true };
+        new(name) { Description = $"{description} (PEM; default: ${VariableOf(name)})", HelpName = "FILE", Recursive = true };
 }

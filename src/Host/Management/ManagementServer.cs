@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Grpc.Pages;
 using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
@@ -36,10 +37,11 @@ internal sealed class ManagementServer : IAsyncDisposable
         var builder = NewBuilder();
         builder.Services.AddRoutingCore();
         var configure = settings.Tls is { } tls
-            ? WebServer.WithTls(tls, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };
+            ? WebServer.WithTls(tls, host.Access, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
         Guard(web, host, settings);
+        web.Use(new PageGuard(host.Access).CheckAsync);
         var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword ?? (message => message)));
         web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         web.Use(ExplainWrongMethodAsync);
@@ -153,7 +155,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         if (why.Length > 0)
             return Results.Text(why + "\n", statusCode: StatusCodes.Status404NotFound);
         var action = change == ClusterChangeRequest.Types.Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
-        ActionLog.Record(host.System, $"{action}: requested by {ActionLog.UserOf(http)} over HTTP");
+        host.Access.RecordChange(http, action, "begun over HTTP");
         return Results.Text($"{address}: {operation} has begun\n", statusCode: StatusCodes.Status202Accepted);
     }
 

@@ -1,6 +1,7 @@
 using Akka.Event;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Client;
+using TiKvActors.Grpc.Guards;
 using TiKvActors.Hosting;
 using TiKvActors.WebConsole;
 
@@ -20,8 +21,9 @@ internal static class NodeConsole
             Endpoints = settings.Tls is null ? ports.PdAddress : ports.Advertised.Pd,
             Tls = settings.Tls.ForClients(),
         },
-        RecordAction = action => ActionLog.Record(host.System, action),
-        UserOf = ActionLog.UserOf,
+        RecordAction = host.Access.RecordChange,
+        IsAdmin = host.Access.IsAdmin,
+        UserOf = NodeAccess.UserOf,
         ReportBug = bug => Logging.GetLogger(host.System, "console").Error(bug, "A page of the console has failed"),
         Reword = reword,
         AllowsChanges = settings.AllowsChanges,

@@ -24,6 +24,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private readonly List<IPlaygroundNode> _nodes = [];
     private readonly TidbProcess? _tidb;
     private readonly SiteLinks? _links;
+    private readonly PlaygroundTls? _tls;
 
     public PlaygroundCluster(PlaygroundOptions options, Output output)
     {
@@ -32,6 +33,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         _output = output;
         if (options.DataDirectory == null)
             _temporary = Directory.CreateTempSubdirectory("tkv-playground-");
+        _tls = options.CreatesCertificates ? new PlaygroundTls(Root) : null;
+        _options = _options with { Settings = [.. _tls?.Settings ?? [], .. options.Settings] };
         _nodes.AddRange(options.Processes ? NodesInProcesses() : NodesInThisProcess());
         if (options.TidbProgram is { } program)
             _tidb = new TidbProcess(program, Path.Combine(Root, "tidb"), options.PortOffset);
@@ -57,6 +60,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         _output.Flush();
         if (_options.Processes)
             _output.Message("processes: " + string.Join(", ", _nodes.Where(n => n.IsRunning).Select(Describe)));
+        if (_tls is not null)
+            Say(_tls.Hint);
         Say(Welcome.Hints(_options));
         var prompt = new PlaygroundPrompt(_nodes, _links, _options, _output);
         var executing = Task.WhenAll(prompt.RunAsync(commands, cancellation), WatchTidbAsync(cancellation));

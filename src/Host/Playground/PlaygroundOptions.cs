@@ -40,6 +40,9 @@ public sealed record PlaygroundOptions
     /// <summary>Single settings for every store as <c>key=value</c>. They win over the file.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
+    /// <summary>Whether the playground creates certificates, and uses them on all ports.</summary>
+    public bool CreatesCertificates { get; init; }
+
     /// <summary>Whether the playground runs a small load of its own, on small regions.</summary>
     public bool IsDemo { get; init; }
 

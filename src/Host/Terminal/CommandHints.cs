@@ -28,6 +28,7 @@ internal static class CommandHints
         (@"BackupScheduleApi\.ListAsync\(\)", "./tkv backup schedule list"),
         (@"BackupScheduleApi\.RunAsync\(""([^""]+)""\)", "./tkv backup schedule run $1"),
         (@"BackupScheduleApi\.ResumeAsync\(""([^""]+)""\)", "./tkv backup schedule resume $1"),
+        (@"AccessApi\.GrantAsync\(""([^""]+)"", Admin\)", "./tkv ctl user grant $1 admin"),
         (@"FeedApi\.CreateAsync\(FEED\)", "./tkv backup log start s3://BUCKET/PREFIX"),
         (@"FeedApi\.ResumeAsync\(""([^""]+)""\)", "./tkv ctl feed resume $1"),
         ("Begin again with the current values", "Begin again with --current, and without --from"),

@@ -240,6 +240,11 @@ public static class Manifests
         ("pFC", ChangeFeedRequest.Descriptor),
         ("pFL", ListFeedsRequest.Descriptor),
         ("pFLr", ListFeedsResponse.Descriptor),
+        ("pACG", GetAccessRequest.Descriptor),
+        ("pACGr", GetAccessResponse.Descriptor),
+        ("pACR", RestoreAccessRequest.Descriptor),
+        ("pACC", ChangeAccessRequest.Descriptor),
+        ("pACCr", ChangeAccessResponse.Descriptor),
         ("pET", EtcdRequest.Descriptor),
         ("pETr", EtcdResponse.Descriptor),
 
@@ -336,6 +341,7 @@ public static class Manifests
         ("dIM", ImportChanged.Descriptor),
         ("dBS", BackupScheduleChanged.Descriptor),
         ("dFD", FeedChanged.Descriptor),
+        ("dAP", AccessPolicy.Descriptor),
         ("dEC", EtcdChanged.Descriptor),
         ("dES", EtcdSnapshot.Descriptor),
     ];

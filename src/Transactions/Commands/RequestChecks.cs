@@ -46,6 +46,13 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
                 return $"a for_update_ts constraint has index {constraint.Index}, but the number of mutations is {request.Mutations.Count}";
         }
 
+        // A resolver must be able to ask for each secondary, or the lock would stop garbage collection for good.
+        foreach (var key in request.Secondaries)
+        {
+            if (checkEntry(key, 0) is { } invalid)
+                return invalid;
+        }
+
         return CheckMutations(request);
     }
 

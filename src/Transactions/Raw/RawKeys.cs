@@ -61,7 +61,7 @@ internal static class RawKeys
                 + "in API mode v2 both bounds must begin with 'r' and the keyspace's three bytes";
         if (CheckPrefix(start, APIVersion.V2) is { } refusal)
             return refusal;
-        var keyspace = new RawKeySpace(APIVersion.V2, new KeyspaceId(((uint)start[1] << 16) | ((uint)start[2] << 8) | start[3]));
+        var keyspace = new RawKeySpace(APIVersion.V2, KeyspaceId.Of(start.Span)!.Value);
         if (keyspace.Contains(end) || end.Equals(keyspace.ToRequestEnd([])) || KeyRanges.Compare(start, end) > 0)
             return null;
         return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} extends beyond keyspace {keyspace.Keyspace}: "

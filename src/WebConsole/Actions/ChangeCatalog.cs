@@ -24,6 +24,11 @@ internal static class ChangeCatalog
         ["cancel-removal"] = StoreChanges.CancelRemovalAsync,
         ["leave"] = MemberChanges.LeaveAsync,
         ["down"] = MemberChanges.DownAsync,
+        ["grant"] = AccessChanges.GrantAsync,
+        ["revoke"] = AccessChanges.RevokeAsync,
+        ["enable-access"] = AccessChanges.EnableAsync,
+        ["disable-access"] = AccessChanges.DisableAsync,
+        ["limit"] = AccessChanges.LimitAsync,
     };
 
     private static readonly Dictionary<string, Func<Visit, Task<Change>>> _ofData = new()

@@ -9,11 +9,14 @@ public sealed record ConsoleOptions
     /// <summary>Returns the options of a client that reaches this node; null if the node has no ports for clients.</summary>
     public required Func<TikvClientOptions?> Client { get; init; }
 
-    /// <summary>Logs an action, and adds it to the node's events.</summary>
-    public required Action<string> RecordAction { get; init; }
+    /// <summary>Adds an action to the audit log. Gets the request, the action's title, and its outcome.</summary>
+    public required Action<HttpContext, string, string> RecordAction { get; init; }
 
-    /// <summary>Returns who has sent a request, for the record of an action.</summary>
-    public required Func<HttpContext, string> UserOf { get; init; }
+    /// <summary>Returns whether the sender of a request may see values and make changes, as far as the other options allow that.</summary>
+    public required Func<HttpContext, bool> IsAdmin { get; init; }
+
+    /// <summary>Returns the name of the user who has sent a request; null if no grants apply to the sender.</summary>
+    public required Func<HttpContext, string?> UserOf { get; init; }
 
     /// <summary>Logs an error that is a bug of the console.</summary>
     public required Action<Exception> ReportBug { get; init; }

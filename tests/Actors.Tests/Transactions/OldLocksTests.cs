@@ -38,6 +38,33 @@ public sealed class OldLocksTests
         Assert.Equal([_gaveUp], transaction.RolledBack);
     }
 
+    /// <summary>Two transactions of different clients with the same start timestamp. Only one of them is committed.</summary>
+    private sealed class Twins : IRegionCaller
+    {
+        public List<ulong> Outcomes { get; } = [];
+
+        public Task<T> AskAsync<T>(ByteString key, Context context, Func<Region, IRegionRequest> build)
+            where T : class, IRegionResponse => Task.FromResult((T)Answer(build(new Region())));
+
+        private IRegionResponse Answer(IRegionRequest request)
+        {
+            if (request is CheckTxnStatusRequest check)
+                return new CheckTxnStatusResponse { CommitVersion = check.PrimaryKey == _primary ? 9ul : 0 };
+            Outcomes.Add(((ResolveLockRequest)request).CommitVersion);
+            return new ResolveLockResponse();
+        }
+    }
+
+    [Fact]
+    public async Task Outcome_of_a_transaction_is_not_applied_to_another_one_with_its_timestamp()
+    {
+        var twins = new Twins();
+        var resolver = new OldLocks(twins, APIVersion.V1);
+        foreach (var primary in new[] { _gaveUp, _primary })
+            await resolver.ResolveAsync([new(LockOn(primary, primary)) { LockType = Op.Put }], now: ulong.MaxValue);
+        Assert.Equal([0ul, 9ul], twins.Outcomes);
+    }
+
     [Fact]
     public async Task Locks_of_several_live_transactions_do_not_count_as_resolved()
     {

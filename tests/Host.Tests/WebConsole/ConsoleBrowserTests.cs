@@ -194,7 +194,7 @@ public sealed class ConsoleBrowserTests
         string[] urls =
         [
             "/", "/cluster", "/stores", "/regions", "/heat", "/transactions", "/data", "/key?key=k", "/backups", "/events", "/settings",
-            "/watch?prefix=",
+            "/watch?prefix=", "/access",
             "/nowhere", "/actions/pause-scheduler?scheduler=balance-leader",
         ];
         foreach (var (scheme, width) in new[] { (ColorScheme.Light, 1400), (ColorScheme.Dark, 390) })

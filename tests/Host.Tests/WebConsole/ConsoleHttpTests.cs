@@ -18,6 +18,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     [InlineData("/regions?order=by-size", "DEFAULT")]
     [InlineData("/heat?metric=stored-bytes", "Hottest ranges")]
     [InlineData("/transactions", "Old versions are kept for")]
+    [InlineData("/access", "Every client that can connect")]
     [InlineData("/backups", "Unfinished imports")]
     [InlineData("/data?kind=transactional", "Read-only")]
     [InlineData("/key?key=absent&kind=transactional", "The key has no value")]

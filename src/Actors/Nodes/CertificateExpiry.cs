@@ -1,0 +1,27 @@
+using System.Globalization;
+using System.Security.Cryptography.X509Certificates;
+using Akka.Actor;
+using Akka.Remote.Transport.DotNetty;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>Warns of certificates that are in their last 30 days, or in the last fifth of a shorter life.</summary>
+public static class CertificateExpiry
+{
+    private static readonly TimeSpan _notice = TimeSpan.FromDays(30);
+
+    /// <summary>Returns the end of a sentence, such as "expires at 2027-01-31 12:00 UTC"; null if it is too early for a warning.</summary>
+    public static string? Describe(X509Certificate2 certificate, DateTimeOffset now)
+    {
+        var (begin, end) = (new DateTimeOffset(certificate.NotBefore), new DateTimeOffset(certificate.NotAfter));
+        return end - now > _notice || end - now > (end - begin) / 5 ? null : string.Create(
+            CultureInfo.InvariantCulture, $"{(end > now ? "expires" : "has expired")} at {end.UtcDateTime:yyyy-MM-dd HH:mm} UTC");
+    }
+
+    /// <summary>Checks the certificate of the actor protocol, which is the one that the node had at its start.</summary>
+    internal static string? OfNode(ActorSystem system) =>
+        system.Settings.Setup.Get<DotNettySslSetup>() is { HasValue: true } tls
+            && Describe(tls.Value.Certificate, TimeProvider.System.GetUtcNow()) is { } expiry
+            ? $"the node's certificate {expiry}. Replace the files of tikv.tls, then restart the node"
+            : null;
+}

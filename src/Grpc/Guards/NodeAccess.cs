@@ -1,0 +1,185 @@
+using System.Collections.Concurrent;
+using System.Security.Cryptography.X509Certificates;
+using Akka.Actor;
+using Akka.Event;
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using TiKvActors.Access;
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using Status = Grpc.Core.Status;
+
+namespace TiKvActors.Grpc.Guards;
+
+/// <summary>
+/// The access control of a node: the rules in force, the open streams that rely on them, and the audit log. All ports of the node share it,
+/// and it outlives restarts of the actor system. Thread-safe.
+/// </summary>
+public sealed class NodeAccess : IAsyncDisposable
+{
+    private const string NotEnforced = "access control is on, but the node has no TLS, so it lets every client do everything. Set tikv.tls";
+
+    /// <summary>How long a user's call waits for the rules at a node that has just started.</summary>
+    private static readonly TimeSpan _rulesTimeout = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan _pacePause = TimeSpan.FromMilliseconds(50);
+
+    private readonly Func<ActorSystem> _system;
+    private readonly TimeProvider _time = TimeProvider.System;
+    private readonly long _origin = TimeProvider.System.GetTimestamp();
+    private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly ConcurrentDictionary<StreamPermit, byte> _streams = new();
+    private readonly ConcurrentDictionary<string, byte> _warnings = new();
+    private readonly PdPace _pace = new();
+    private readonly StoreGuard _store;
+    private readonly FileWrites _files;
+    private readonly PolicyFile? _policyFile;
+    private readonly bool _hasTls;
+    private volatile AccessRules _rules = AccessRules.Open;
+
+    /// <summary>The policy that the file has.</summary>
+    private volatile AccessPolicy? _saved;
+
+    /// <summary>Reads the last policy from the disk.</summary>
+    /// <param name="system">Returns the node's current actor system.</param>
+    /// <param name="directory">The node's data directory; empty if it has none.</param>
+    internal NodeAccess(Func<ActorSystem> system, string directory, bool hasTls)
+    {
+        (_system, _hasTls) = (system, hasTls);
+        _store = new StoreGuard(new GuardedStore(system));
+        _files = new FileWrites((file, cause) => Log.FileNotWritten(file, cause));
+        Audit = new AuditLog(system, directory, _files, _time);
+        _policyFile = hasTls && directory.Length > 0 ? new PolicyFile(directory) : null;
+        if (_policyFile?.Read() is { } saved)
+        {
+            (_rules, _saved) = (new AccessRules(saved), saved);
+            _known.SetResult();
+        }
+    }
+
+    internal AuditLog Audit { get; }
+
+    /// <summary>The rules in force. Call <see cref="WaitForRulesAsync"/> first: until the node knows a policy, they allow all.</summary>
+    internal AccessRules Rules => _rules;
+
+    /// <summary>What is wrong with the node's access control or its audit log.</summary>
+    internal IReadOnlyList<string> Warnings => [.. Rules.Policy.IsEnabled && !_hasTls ? [NotEnforced] : (string[])[], .. _files.Failures];
+
+    private ILoggingAdapter Log => Logging.GetLogger(_system(), "access");
+
+    /// <summary>Returns whether the sender of a request may do everything.</summary>
+    public bool IsAdmin(HttpContext http) => Rules.Allow(Callers.Of(http), Level.Admin);
+
+    /// <summary>Returns the name of the user who has sent a request; null for a node's certificate, and without TLS.</summary>
+    public static string? UserOf(HttpContext http) => Callers.Of(http) is { Kind: CallerKind.User } user ? user.Name : null;
+
+    /// <summary>Records a change that an HTTP request has asked for.</summary>
+    /// <param name="action">What was to be changed, without keys or values.</param>
+    /// <param name="outcome">For example "done".</param>
+    public void RecordChange(HttpContext http, string action, string outcome) =>
+        Audit.RecordChange(Callers.Of(http), action, request: null, outcome);
+
+    /// <summary>Finishes the writes to the audit log.</summary>
+    public ValueTask DisposeAsync() => new(_files.CloseAsync());
+
+    /// <summary>Puts a policy in force, and ends the streams that it no longer allows. Only one thread may call this at a time.</summary>
+    internal void Learn(AccessPolicy policy)
+    {
+        if (_known.Task.IsCompleted && policy.Equals(Rules.Policy))
+            return;
+        _rules = new AccessRules(policy);
+        _known.TrySetResult();
+        foreach (var stream in _streams.Keys)
+            stream.Review();
+        if (policy.Version > 0)
+            Log.AccessPolicyLearned(policy.Version, policy.IsEnabled);
+        if (policy.IsEnabled && !_hasTls)
+            Log.AccessNotEnforced(NotEnforced);
+    }
+
+    /// <summary>Saves the policy in force, unless the file has it. Call it from the thread that calls <see cref="Learn"/>.</summary>
+    /// <returns>The version that the node would go by after a restart.</returns>
+    internal async Task<ulong> SaveAsync()
+    {
+        var policy = Rules.Policy;
+        if (_policyFile is not { } file || !_known.Task.IsCompleted || ReferenceEquals(policy, _saved))
+            return policy.Version;
+        await _files.AddAsync(file.Path, () =>
+        {
+            file.Write(policy);
+            _saved = policy;
+        }).ConfigureAwait(false);
+        return _saved?.Version ?? 0;
+    }
+
+    /// <inheritdoc cref="StoreGuard.Sizes"/>
+    internal void LearnSizes(IReadOnlyDictionary<uint, ulong> sizes) => _store.Sizes = sizes;
+
+    /// <summary>Waits until the node knows a policy, if the caller's rights depend on it.</summary>
+    /// <exception cref="RpcException">UNAVAILABLE: the node has no saved policy, and PD does not answer.</exception>
+    internal async ValueTask WaitForRulesAsync(Caller caller)
+    {
+        if (caller.Kind != CallerKind.User || _known.Task.IsCompleted)
+            return;
+        await _known.Task.WaitAsync(_rulesTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!_known.Task.IsCompleted)
+            throw new RpcException(new Status(StatusCode.Unavailable, "the node has not learned the users' grants: PD does not answer"));
+    }
+
+    /// <summary>Holds a request for PD back while its user is ahead of the <see cref="PdPace"/>.</summary>
+    internal async ValueTask PaceAsync(Caller caller, object request, CancellationToken cancellation)
+    {
+        while (!_pace.TryAdmit(Rules, caller, request, _time.GetElapsedTime(_origin)))
+            await Task.Delay(_pacePause, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Checks a need, and records a refusal.</summary>
+    /// <returns>The error for the caller; null if it may make the call.</returns>
+    internal string? WhyDenied(AccessRules rules, Caller caller, Need need, string action)
+    {
+        var denial = rules.WhyDenied(caller, need);
+        if (denial is not null)
+            Audit.RecordRefusal(caller, action, denial);
+        return denial;
+    }
+
+    /// <summary>Checks a request to a region against the caller's grants and the limits of its keyspace.</summary>
+    /// <returns>The response that the caller gets; null if the request goes on to the store.</returns>
+    internal IRegionResponse? Screen(Caller caller, IRegionRequest request)
+    {
+        var arrivedAt = _time.GetTimestamp();
+        var (answer, denial) = _store.Check(Rules, caller, request, _time.GetElapsedTime(_origin, arrivedAt));
+        if (denial is not null)
+            Audit.RecordRefusal(caller, request.Descriptor.Name, denial);
+        else if (answer is null && StoreRequest.IsAudited(request))
+            Audit.RecordChange(caller, request.Descriptor.Name, request.ToString(), "passed to the store");
+        if (answer is not null && Tikv.Get(_system()).RequestMonitor is var monitor && monitor.Begin(request, arrivedAt) is { } watched)
+            monitor.End(watched, answer);
+        return answer;
+    }
+
+    /// <summary>Begins to follow a stream. The caller disposes the permit when the stream has ended.</summary>
+    internal StreamPermit Follow(Caller caller, string method)
+    {
+        var permit = new StreamPermit(this, caller, method);
+        _streams[permit] = 0;
+        return permit;
+    }
+
+    internal void Forget(StreamPermit permit) => _streams.TryRemove(permit, out _);
+
+    /// <summary>Warns once of a client's certificate that expires soon, or that gives a user more than the grants do.</summary>
+    internal void NoteCertificate(Caller caller, X509Certificate2 certificate)
+    {
+        if (caller.Kind == CallerKind.Node)
+        {
+            if (Rules.Policy.IsEnabled && Rules.HasGrants(caller.Name) && _warnings.TryAdd(certificate.Thumbprint, 0))
+                Log.UserHasNodeCertificate(caller.Name);
+        }
+        else if (CertificateExpiry.Describe(certificate, _time.GetUtcNow()) is { } expiry && _warnings.TryAdd(certificate.Thumbprint, 0))
+        {
+            Log.CertificateExpires($"that of {caller} {expiry}");
+        }
+    }
+}

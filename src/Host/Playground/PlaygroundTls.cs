@@ -1,0 +1,40 @@
+using System.Text.Json;
+using TiKvActors.Host.Certificates;
+
+namespace TiKvActors.Host.Playground;
+
+/// <summary>The certificates of <c>playground --tls</c>: a lasting authority, and new ones for the nodes and a user.</summary>
+internal sealed class PlaygroundTls
+{
+    private const string Node = "node";
+    private const string User = "admin";
+
+    private static readonly TimeSpan _validity = TimeSpan.FromDays(3650);
+
+    private readonly string _path;
+    private readonly CertificateFolder _folder;
+
+    /// <param name="root">The directory of the playground.</param>
+    public PlaygroundTls(string root)
+    {
+        _path = Path.Combine(root, "certs");
+        _folder = new CertificateFolder(_path);
+        if (!_folder.Has(CertificateFolder.Authority))
+            _folder.CreateAuthority(_validity);
+        _folder.Issue(Node, [PlaygroundAddress.Host, "localhost"], _validity);
+        _folder.Issue(User, [], _validity);
+    }
+
+    /// <summary>The settings of every node, as <c>key=value</c>.</summary>
+    public IEnumerable<string> Settings =>
+    [
+        $"tikv.tls.certificate-file={JsonSerializer.Serialize(_folder.CertificateFile(Node))}",
+        $"tikv.tls.key-file={JsonSerializer.Serialize(_folder.KeyFile(Node))}",
+        $"tikv.tls.authority-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateFolder.Authority))}",
+    ];
+
+    public string Hint =>
+        $"Commands need a certificate, and browsers ./tkv console. For the user {User}:\n"
+        + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateFolder.Authority)}' TKV_CERT='{_folder.CertificateFile(User)}' "
+        + $"TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n  ./tkv cert create user NAME --dir '{_path}'";
+}

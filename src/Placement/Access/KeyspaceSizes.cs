@@ -1,0 +1,41 @@
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Placement.Access;
+
+/// <summary>Adds up the sizes of the regions of keyspaces that have a limit. Every node asks for them, so they are kept a moment.</summary>
+internal sealed class KeyspaceSizes(RegionTable regions)
+{
+    private static readonly TimeSpan _maxAge = TimeSpan.FromSeconds(2);
+
+    private (ulong Version, TimeSpan At, Dictionary<uint, ulong> Sizes)? _last;
+
+    /// <returns>Bytes by the id of the keyspace.</returns>
+    public Dictionary<uint, ulong> Of(AccessPolicy policy, TimeSpan now)
+    {
+        if (_last is var (version, at, known) && version == policy.Version && now - at < _maxAge)
+            return known;
+        var sizes = policy.Limits.Select(limit => limit.KeyspaceId).Distinct().ToDictionary(id => id, id => SizeOf(id, policy.ApiVersion));
+        _last = (policy.Version, now, sizes);
+        return sizes;
+    }
+
+    private ulong SizeOf(uint keyspace, APIVersion mode)
+    {
+        if (mode != APIVersion.V2)
+            return Sum(regions.All);
+        var id = new KeyspaceId(keyspace);
+        return Sum(Within(new RawKeySpace(mode, id)).Concat(Within(new TxnKeySpace(mode, id))));
+    }
+
+    private IEnumerable<RegionInfo> Within(KeySpace keys)
+    {
+        var (start, end) = (keys.ToRegionKey(keys.ToRequestStart([])), keys.ToRegionKey(keys.ToRequestEnd([])));
+        // A new keyspace still shares a region with the one before it.
+        return regions.Scan(start, end, limit: 0).Where(info => KeyRanges.Compare(info.Region.StartKey, start) >= 0);
+    }
+
+    private static ulong Sum(IEnumerable<RegionInfo> all) => all.Aggregate(0ul, (sum, info) => sum + info.Statistics.ApproximateSize);
+}

@@ -1,0 +1,36 @@
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Protocol.Errors;
+
+/// <summary>Puts errors into the responses of regions.</summary>
+public static class ResponseErrors
+{
+    /// <summary>Puts the reason why a request has failed into the field that this kind of response has for it.</summary>
+    public static IRegionResponse WithError(this IRegionResponse response, string why)
+    {
+        switch (response)
+        {
+            case IErrorTextResponse text:
+                text.Error = why;
+                return response;
+            case IKeyErrorResponse or IKeyErrorsResponse or IPairsResponse:
+                return response.WithError(new KeyError { Abort = why });
+            default:
+                response.RegionError = RegionErrors.Other(why);
+                return response;
+        }
+    }
+
+    /// <summary>Makes a response say that the request has failed as a whole because of one key.</summary>
+    public static IRegionResponse WithError(this IRegionResponse response, KeyError error)
+    {
+        if (response is IKeyErrorResponse one)
+            one.Error = error;
+        else if (response is IKeyErrorsResponse many)
+            many.Errors.Add(error);
+        // Transactional reads have both fields. Set both, because some clients only look at the pairs.
+        if (response is IPairsResponse pairs)
+            pairs.Rows.Add(new KvPair { Error = error });
+        return response;
+    }
+}

@@ -1,0 +1,115 @@
+using System.Security.Cryptography;
+using TiKvActors.Client;
+
+namespace TiKvActors.Host.Tests.Access;
+
+/// <summary>Tests of access control that need a cluster of their own.</summary>
+[Trait("Tier", "Full")]
+public sealed class AccessClusterTests
+{
+    [Fact]
+    public async Task Documented_commands_separate_two_tenants()
+    {
+        using var data = new TemporaryDirectory();
+        await using var playground = await PlaygroundProcess.StartAsync($"--tls --data {data.Path}", PlaygroundProcess.FreePortOffset());
+        await Eventually.TrueAsync(() => playground.Output.Contains("export "), () => playground.Output);
+        var environment = playground.Output.Split("export ")[1].Split('\n')[0].Split(' ').Select(variable => variable.Split('='))
+            .ToDictionary(parts => parts[0], parts => parts[1].Trim('\''));
+        environment["TKV_ENDPOINT"] = playground.Endpoint;
+        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs", "operating", "access.md"));
+        var commands = page.Split("\n## ")[1].Split('\n').Where(line => line.StartsWith("    ./tkv ", StringComparison.Ordinal)).ToList();
+
+        foreach (var line in commands)
+        {
+            await using var command = new TkvProcess(line["    ./tkv ".Length..].Replace("data/", $"{data.Path}/"), environment);
+            Assert.True(await command.ExitAsync() == (line == commands[^1] ? 1 : 0), $"{line}: {command.Output}");
+            if (line == commands[^1])
+                Assert.Contains(page.Split("fails with `")[1].Split('`')[0], command.Output);
+        }
+    }
+
+    [Fact]
+    public async Task Stores_keep_the_grants_when_they_restart_without_PD_and_catch_up_later()
+    {
+        await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
+        await cluster.RunAsync("admin", 0, "ctl user grant guest monitor");
+        await Eventually.TrueAsync(() => File.Exists(cluster.FileOf("store-3", "access")), "the store has saved a policy");
+        await TypeAsync("stop 3", "stopped");
+        Assert.Contains("no answer from", await cluster.RunAsync("admin", 0, "ctl user remove guest"));
+        await TypeAsync("stop 2", "stopped");
+        await TypeAsync("stop 1", "stopped");
+        File.Delete(cluster.FileOf("store-2", "access"));
+
+        await cluster.Playground.TypeAsync("start 2\nstart 3");
+        await AnswersAsync(node: 3, "shop", 403);
+        await AnswersAsync(node: 3, "guest", 200);
+        await AnswersAsync(node: 2, "monitor", 503);
+        await AnswersAsync(node: 2, "node", 200);
+
+        await cluster.Playground.TypeAsync("start 1");
+        await AnswersAsync(node: 3, "guest", 403);
+        await AnswersAsync(node: 2, "monitor", 200);
+
+        async Task TypeAsync(string command, string answer)
+        {
+            var before = cluster.Playground.Output.Length;
+            await cluster.Playground.TypeAsync(command);
+            await Eventually.TrueAsync(() => cluster.Playground.Output[before..].Contains(answer), () => cluster.Playground.Output);
+        }
+
+        Task AnswersAsync(int node, string user, int status)
+        {
+            var http = cluster.Http(user, SecuredCluster.ManagementPort + node - 1);
+            return Eventually.TrueAsync(
+                async () =>
+                {
+                    var request = http.GetAsync("/config");
+                    await ((Task)request).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    return request.IsCompletedSuccessfully && (int)(await request).StatusCode == status;
+                },
+                $"node {node} answers {user} with {status}");
+        }
+    }
+
+    [Fact]
+    public async Task Node_warns_if_it_cannot_enforce_the_grants_or_write_its_audit_log()
+    {
+        await using var cluster = await SecuredCluster.StartAsync("--stores 1");
+        await cluster.Playground.TerminateAsync();
+        Directory.Delete(cluster.FileOf("store-1", "audit"), recursive: true);
+        await File.WriteAllTextAsync(cluster.FileOf("store-1", "audit"), "not a folder");
+
+        await using var plaintext =
+            await PlaygroundProcess.StartAsync($"--stores 1 --data {cluster.FileOf()}", cluster.Playground.PortOffset);
+        await using var client = new TikvClient(plaintext.Endpoint);
+        await client.Admin.CreateKeyspaceAsync("unrecorded");
+
+        await Eventually.TrueAsync(
+            async () => $"{(await client.Monitoring.GetReportAsync()).Findings}" is var findings
+                && findings.Contains("has no TLS") && findings.Contains("changes.jsonl"),
+            "the diagnosis names both");
+    }
+
+    [Fact]
+    public async Task Full_keyspace_refuses_new_data_until_some_is_deleted()
+    {
+        await using var cluster = await SecuredCluster.StartAsync("--stores 1 --set tikv.disk.reclaim-interval=1s");
+        await cluster.RunAsync("admin", 0, "ctl keyspace limit shop --size 4MiB");
+        var (shop, blog) = (cluster.Client("shop", "shop"), cluster.Client("blog", "blog"));
+        await shop.Raw.BatchPutAsync(
+            [.. Enumerable.Range(0, 60).Select(i => new RawKeyValue($"k{i}", RandomNumberGenerator.GetBytes(100_000)))]);
+
+        await Eventually.TrueAsync(async () => !await AcceptsAsync(), "the keyspace is full");
+        await Assert.ThrowsAsync<ServerErrorException>(() => shop.Transactions.RunAsync(transaction => transaction.PutAsync("k", "v")));
+        Assert.Contains("(full)", await cluster.RunAsync("monitor", 0, "ctl keyspace limit"));
+        await blog.Raw.PutAsync("k", "v");
+        Assert.NotNull(await shop.Raw.GetAsync("k1"));
+        await shop.Raw.DeleteRangeAsync("", "");
+
+        await Eventually.TrueAsync(AcceptsAsync, "the keyspace has room again");
+
+        async Task<bool> AcceptsAsync() =>
+            await Record.ExceptionAsync(() => shop.Raw.PutAsync("probe", "v")) is not { } refusal
+            || !Assert.IsType<ServerErrorException>(refusal).Message.Contains("size limit of 4 MiB");
+    }
+}

@@ -1,0 +1,74 @@
+using TiKvActors.Protocol;
+using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
+
+namespace TiKvActors.Placement.Tests;
+
+public sealed class AccessTests
+{
+    private readonly JournaledPd _pd = new();
+
+    private AccessPolicy Policy => _pd.Ask<GetAccessResponse>(new GetAccessRequest()).Policy;
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Next_incarnation_has_the_policy(bool fromSnapshot)
+    {
+        Assert.Null(Change(new() { Grant = GrantOf("ada", Privilege.Admin) }));
+        Assert.Null(Change(new() { Enable = true, RequestedBy = "ada" }));
+        var before = Policy;
+
+        _pd.Restart(fromSnapshot);
+
+        Assert.Equal(before, Policy);
+        Assert.Null(_pd.Ask<GetAccessResponse>(new GetAccessRequest { KnownVersion = before.Version }).Policy);
+    }
+
+    [Theory]
+    [InlineData("", Privilege.Admin, "", "name")]
+    [InlineData("a/b", Privilege.Admin, "", "slashes")]
+    [InlineData("ada", Privilege.Admin, "DEFAULT", "take no keyspace")]
+    [InlineData("ada", Privilege.Write, "", "needs a keyspace")]
+    [InlineData("ada", Privilege.Read, "absent", "no keyspace named absent")]
+    [InlineData("ada", Privilege.Unknown, "", "the grants are")]
+    public void Invalid_grant_is_refused(string user, Privilege privilege, string keyspace, string why) =>
+        Assert.Contains(why, Change(new() { Grant = GrantOf(user, privilege, keyspace) }));
+
+    [Fact]
+    public void Revocation_of_a_grant_that_the_user_lacks_names_those_that_stay()
+    {
+        Change(new() { Grant = GrantOf("ada", Privilege.Write, "DEFAULT") });
+        Assert.Contains("but write on DEFAULT", Change(new() { Revoke = GrantOf("ada", Privilege.Read, "DEFAULT") }));
+    }
+
+    [Fact]
+    public void Change_of_one_limit_leaves_the_other()
+    {
+        Change(new() { Limit = new() { Keyspace = "DEFAULT", RequestsPerSecond = 5, MaxBytes = 1 << 20 } });
+        Change(new() { Limit = new() { Keyspace = "DEFAULT", RequestsPerSecond = 0 } });
+        Assert.Equal([new KeyspaceLimit { Keyspace = "DEFAULT", MaxBytes = 1 << 20 }], Policy.Limits);
+
+        Change(new() { Limit = new() { Keyspace = "DEFAULT", MaxBytes = 0 } });
+        Assert.Empty(Policy.Limits);
+    }
+
+    [Fact]
+    public void PD_takes_back_only_a_newer_policy_of_its_own_cluster()
+    {
+        Change(new() { Grant = GrantOf("ada", Privilege.Admin) });
+        var known = Policy;
+        var newer = new AccessPolicy(known) { Version = known.Version + 1, IsEnabled = true };
+
+        foreach (var other in new AccessPolicy[] { new(newer) { ClusterId = 7 }, new(newer) { Version = known.Version } })
+            _pd.Ask<GetAccessResponse>(new RestoreAccessRequest { Policy = other });
+        Assert.Equal(known, Policy);
+
+        _pd.Ask<GetAccessResponse>(new RestoreAccessRequest { Policy = newer });
+        Assert.Equal(newer, Policy);
+    }
+
+    private static Grant GrantOf(string user, Privilege privilege, string keyspace = "") =>
+        new() { User = user, Privilege = privilege, Keyspace = keyspace };
+
+    private string? Change(ChangeAccessRequest request) => _pd.Ask<ChangeAccessResponse>(request).Header.Error?.Message;
+}
