@@ -19,6 +19,12 @@ internal static class LogMessages
     public static void EnginesClosing(this ILoggingAdapter log, string directory, string reason) =>
         log.Error("TKA103 Closing the storage engines in {Directory} after a failure: {Reason}", directory, reason);
 
+    public static void VersionRecorded(this ILoggingAdapter log, string directory, uint version) =>
+        log.Info("TKA130 The data directory {Directory} now has cluster version {Version}, and its features are on", directory, version);
+
+    public static void VersionRefused(this ILoggingAdapter log, string reason) =>
+        log.Error("TKA131 This node cannot take part in the cluster: {Reason}", reason);
+
     public static void BudgetChosen(this ILoggingAdapter log, TikvSettings settings) => log.Info(
         "TKA174 This node plans with {MemoryMiB} MiB of memory: {BlockCacheMiB} MiB for the block cache, and {HeapMiB} MiB of heap with "
             + "{RequestsMiB} MiB for requests and {ResponsesMiB} MiB for responses",
@@ -234,6 +240,9 @@ internal static class LogMessages
 
     public static void FeedHasGap(this ILoggingAdapter log, string name, string reason) =>
         log.Warning("TKA468 The log of feed {Feed} has a gap, and begins again with a full backup: {Reason}", name, reason);
+
+    public static void ClusterVersionChanged(this ILoggingAdapter log, uint version, string hold) =>
+        log.Info("TKA490 The cluster version is {Version}, and is {Hold}", version, hold);
 
     public static void ReplicasEqualAgain(this ILoggingAdapter log, ulong regionId) =>
         log.Warning("TKA451 Region {RegionId} has passed a verification: its replicas are equal again", regionId);

@@ -47,6 +47,24 @@ public sealed partial class AdminApi
     public Task DownNodeAsync(string node, CancellationToken cancellationToken = default) =>
         ChangeNodeAsync(ClusterChangeRequest.Types.Change.Down, node, cancellationToken);
 
+    /// <summary>
+    /// Keeps PD from raising the cluster version when all nodes support a newer one. The nodes can then go back to their former release.
+    /// </summary>
+    /// <returns>The versions of the cluster and of its nodes.</returns>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task<ClusterVersionStatus> HoldClusterVersionAsync(CancellationToken cancellationToken = default) =>
+        ChangeHoldAsync(isHeld: true, cancellationToken);
+
+    /// <summary>Lets PD raise the cluster version as soon as all nodes support a newer one, perhaps at once. A raise is final.</summary>
+    /// <inheritdoc cref="HoldClusterVersionAsync"/>
+    public Task<ClusterVersionStatus> ReleaseClusterVersionAsync(CancellationToken cancellationToken = default) =>
+        ChangeHoldAsync(isHeld: false, cancellationToken);
+
+    private async Task<ClusterVersionStatus> ChangeHoldAsync(bool isHeld, CancellationToken cancellationToken) =>
+        (await ChangeAsync<ClusterVersionResponse>(
+                "change of the hold on the cluster version", () => new HoldClusterVersionRequest { IsHeld = isHeld }, cancellationToken)
+            .ConfigureAwait(false)).Status;
+
     private async Task ChangeNodeAsync(ClusterChangeRequest.Types.Change change, string node, CancellationToken cancellationToken)
     {
         var request = new ClusterChangeRequest { Change = change, Address = NodeAddress(node) };

@@ -54,8 +54,9 @@ internal sealed class TikvHost : IAsyncDisposable
     /// system has shut down by itself, for example because an administrator made the node leave the cluster.
     /// </summary>
     /// <exception cref="StorageException">
-    /// The store's files are damaged, the store was removed from its cluster, the directory belongs to another cluster, or
-    /// the process must be restarted (<see cref="TikvExtension.Broken"/>). The node stays stopped.
+    /// The store's files are damaged, the store was removed from its cluster, the directory belongs to another cluster, the program
+    /// is too old or too new for the cluster, or the process must be restarted (<see cref="TikvExtension.Broken"/>). The node stays
+    /// stopped.
     /// </exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 

@@ -4,11 +4,15 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Placement;
 
-/// <summary>Creates the first event of a cluster, and checks its API mode.</summary>
+/// <summary>Creates the first events of a cluster, and checks its API mode.</summary>
 internal static class Founding
 {
-    public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId) =>
-        [new ClusterIdentityDecided { ClusterId = clusterId, ApiVersion = ModeOf(config) }];
+    /// <param name="version">The oldest cluster version that the founder supports. PD raises it once all nodes have reported.</param>
+    public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId, uint version = ClusterVersions.First)
+    {
+        var identity = new ClusterIdentityDecided { ClusterId = clusterId, ApiVersion = ModeOf(config) };
+        return version == ClusterVersions.First ? [identity] : [identity, new ClusterVersionChanged { Version = version }];
+    }
 
     /// <summary>Returns the API mode that a new cluster gets.</summary>
     public static APIVersion ModeOf(PdConfig config) => config.ApiVersion ?? APIVersion.V2;

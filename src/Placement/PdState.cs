@@ -16,6 +16,7 @@ using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Stores;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Placement.Verification;
+using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -71,6 +72,7 @@ internal sealed class PdState
     private readonly ReplicationMonitor _replication;
     private readonly StoreRemoval _removal;
     private readonly StoreRegistry _registry;
+    private readonly ClusterVersionTable _versions;
     private readonly RegionTracker _tracker;
     private readonly AccessTable _access;
     private readonly GcPlanner _gc;
@@ -81,7 +83,10 @@ internal sealed class PdState
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
     /// <param name="metaMembers">Returns the current members of the meta group.</param>
-    public PdState(PdConfig config, ByteString self, Func<IReadOnlyList<MetaMember>>? metaMembers = null)
+    /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
+    public PdState(
+        PdConfig config, ByteString self, Func<IReadOnlyList<MetaMember>>? metaMembers = null,
+        Func<IReadOnlyList<ClusterMember>>? clusterMembers = null)
     {
         _config = config;
         _cluster = new ClusterInfo(config.InitialStores, Founding.ModeOf(config), config.ClientUrl);
@@ -140,6 +145,10 @@ internal sealed class PdState
         On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
         On<GetStoreStatusRequest, GetStoreStatusResponse>(
             Needs.ClusterId, new StoreInspector(views, _removal, _replication, replacement).GetStatus);
+
+        _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
+        On<ReportVersionRequest, ClusterVersionResponse>(Needs.Serving, _versions.Report);
+        On<HoldClusterVersionRequest, ClusterVersionResponse>(Needs.ClusterId, _versions.Hold);
 
         _tracker = new RegionTracker(Regions, _ids, _controller, merges);
         var queries = new RegionQueries(Regions);
@@ -216,6 +225,8 @@ internal sealed class PdState
     public ulong ClusterId => _cluster.Id;
 
     public APIVersion ApiVersion => _cluster.ApiVersion;
+
+    public uint ClusterVersion => _versions.Version;
 
     public RegionTable Regions { get; } = new();
 
@@ -438,7 +449,11 @@ internal sealed class PdState
                 break;
             case PdStateReset reset:
                 _reset.Apply(reset);
+                _versions.Apply(reset);
                 _settings.Refresh();
+                break;
+            case ClusterVersionChanged changed:
+                _versions.Apply(changed);
                 break;
             case MemberUrlsChanged changed:
                 _members.Put(changed.Member);
@@ -506,6 +521,7 @@ internal sealed class PdState
         Identity = _cluster.Identity,
         FirstRegion = _cluster.FirstRegion,
         KeyKind = _cluster.KeyKind,
+        ClusterVersion = _versions.Last,
         Incarnation = _incarnations.Newest,
         TimestampWindow = _incarnations.TimestampWindow,
         IdWindowEnd = _ids.WindowEnd,
@@ -532,6 +548,7 @@ internal sealed class PdState
         (_cluster.Identity, _cluster.FirstRegion, _cluster.KeyKind) = (snapshot.Identity, snapshot.FirstRegion, snapshot.KeyKind);
         (_incarnations.Newest, _incarnations.TimestampWindow) = (snapshot.Incarnation, snapshot.TimestampWindow);
         _ids.WindowEnd = snapshot.IdWindowEnd;
+        _versions.Apply(snapshot.ClusterVersion);
         foreach (var member in snapshot.MemberUrls)
             _members.Put(member);
         foreach (var store in snapshot.Stores)

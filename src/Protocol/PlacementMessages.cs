@@ -32,6 +32,12 @@ public sealed partial class SetReplicasRequest : IPdRequest;
 
 public sealed partial class SetReplicasResponse : IPdResponse;
 
+public sealed partial class ReportVersionRequest : IPdRequest;
+
+public sealed partial class HoldClusterVersionRequest : IPdRequest;
+
+public sealed partial class ClusterVersionResponse : IPdResponse;
+
 public sealed partial class RegionHeartbeatsRequest : IPdRequest;
 
 public sealed partial class RegionHeartbeatsResponse : IPdResponse;

@@ -3,8 +3,11 @@ namespace TiKvActors.Protocol;
 /// <summary>What all messages between stores have in common.</summary>
 public static class StoreProtocol
 {
-    /// <summary>The version of the protocol between stores. Messages of another version are refused.</summary>
-    public const uint Version = 1;
+    /// <summary>
+    /// The version of the protocol between stores. Messages of another version are refused. Stores of version 1 know no cluster version,
+    /// so they would accept entries that they can't apply. New features don't change this number: see <see cref="ClusterVersions"/>.
+    /// </summary>
+    public const uint Version = 2;
 
     public static StoreHeader Header(ulong clusterId, ulong fromStore, ulong toStore) =>
         new() { ProtocolVersion = Version, ClusterId = clusterId, FromStoreId = fromStore, ToStoreId = toStore };

@@ -23,6 +23,9 @@ public sealed class NewerFormatException(string directory, uint found, uint know
     $"data directory {directory} has format version {found}, this program knows versions up to {known}: use the program that wrote it, "
         + "or a newer one");
 
+/// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
+public sealed class UnsupportedVersionException(string message) : StorageException(message);
+
 /// <summary>Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.</summary>
 public sealed class IdentityMismatchException(string directory, string what, string found, string expected) : StorageException(
     $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "

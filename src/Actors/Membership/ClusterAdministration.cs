@@ -56,6 +56,7 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
             Members = { state.Members.Select(m => Describe(m, state)).OrderBy(m => m.Address, StringComparer.Ordinal) },
             Leader = state.Leader is { } leader ? HostAndPort(leader) : "",
             Pd = pd is null ? "" : HostAndPort(pd.Address),
+            Versions = ClusterVersionGate.Get(cluster.System).Status,
         };
     }
 

@@ -67,6 +67,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private readonly ClusterFormation _formation;
     private readonly IdentityCheck _identities;
     private readonly CrashedMembers _crashed = new();
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly Dictionary<string, ulong> _groups = [];
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
@@ -168,7 +169,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case MembershipRequest request:
                 if (_formation.Answer(request, View()) is { } answer)
                 {
-                    answer.Identity = _group.Identity.Current;
+                    (answer.Identity, answer.ClusterVersion) = (_group.Identity.Current, _version.Current);
                     Sender.Tell(answer);
                 }
 
@@ -233,7 +234,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private bool IsIdentityAccepted()
     {
-        if (_group.Identity.Current is not { } own)
+        if (_group.Identity.Current is not { } own || _version.Refused.IsCompleted)
             return false;
         var members = (_group.Book.Table?.Members.Select(m => m.Address) ?? []).Concat(_group.Identity.Founders).ToHashSet();
         var decision = _identities.Decide(own, members);
@@ -256,7 +257,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             var known = _group.Identity;
             var own = new ClusterIdentity { ClusterId = known.Current?.ClusterId ?? 0, GroupId = known.GroupId };
             // Ignore answers from nodes of another cluster.
-            if (IdentityCheck.AreSame(own, identity) == false)
+            var isSame = IdentityCheck.AreSame(own, identity);
+            if (isSame == false || !MayJoin(response, isSame == true))
                 return;
             _groups[address] = identity.GroupId;
         }
@@ -265,6 +267,18 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             Advance(now);
         else
             _formation.Receive(response, View(), _isLeader, now);
+    }
+
+    /// <summary>
+    /// Checks the cluster version before this node joins. It doesn't record the version, because the node may yet join another cluster.
+    /// </summary>
+    /// <param name="isSame">Whether the identities prove that the responding node belongs to this node's cluster.</param>
+    private bool MayJoin(MembershipResponse response, bool isSame)
+    {
+        // A node that is not Up may still have to learn the cluster's version, so a low one proves nothing.
+        var isEvidence = response.Standing == ClusterStanding.Up || (isSame && response.ClusterVersion > ProgramVersion.Current.Newest);
+        return View().Phase != MemberPhase.Outside || !isEvidence || response.ClusterVersion <= _version.Current
+            || _version.Check(response.ClusterVersion);
     }
 
     /// <summary>

@@ -47,6 +47,7 @@ public sealed class TikvMembership : IExtension
         QuarantineGuard.Install(system);
         _group = MetaClient.Get(system);
         system.SystemActorOf(MembershipActor.Props(_cluster, settings, _group, meta.Members, this), NodePaths.MembershipName);
+        system.SystemActorOf(VersionReporter.Props(this), VersionReporter.Name);
     }
 
     /// <exception cref="ArgumentException">No meta group is configured, or <c>akka.cluster.seed-nodes</c> is not empty.</exception>
@@ -64,8 +65,8 @@ public sealed class TikvMembership : IExtension
     public Task<RestartReason> RestartNeeded => _restartNeeded.Task;
 
     /// <summary>
-    /// Completes with the reason and the remedy if this node's data directory belongs to another cluster than the configured nodes. The
-    /// node never becomes a member, and its owner has to terminate it.
+    /// Completes with the reason and the remedy if this node's data directory belongs to another cluster than the configured nodes, or if
+    /// the program is too old or too new for the cluster. The node can't be a member, and its owner has to terminate it.
     /// </summary>
     public Task<string> Refused => _refused.Task;
 

@@ -162,6 +162,7 @@ internal sealed class MetaClient : IExtension
         }
 
         private readonly MonotonicClock _clock = new(TimeProvider.System);
+        private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
         private readonly MetaCalls<IActorRef> _calls;
         private readonly MemberCache _cache;
         private readonly NodeIdentity _identity;
@@ -232,6 +233,7 @@ internal sealed class MetaClient : IExtension
             {
                 attempt.Request.BookRevision = _cache.Current.Book.Revision;
                 attempt.Request.GroupId = _identity.GroupId;
+                attempt.Request.ClusterVersion = _version.Current;
                 Context.ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName))
                     .Tell(attempt.Request, Self);
             }

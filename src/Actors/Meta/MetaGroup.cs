@@ -339,6 +339,10 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 // Don't send this group's table of members to a client of another group.
                 new MetaReply(request.Id, null, Sender, Self).Send(new MetaResponse { Error = other });
                 break;
+            // A sender that doesn't name the group has not joined its cluster yet, and may belong to another one.
+            case MetaRequest request when request.GroupId == GroupId && !_version.Accepts(request.ClusterVersion):
+                Refuse(request);
+                break;
             case MetaRequest { Members: { } wanted } request:
                 OnMembersRequest(wanted, Reply(request));
                 break;

@@ -1,4 +1,3 @@
-using System.Reflection;
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
@@ -55,7 +54,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             Address = tikv.Address,
             StoreId = storeId,
             Roles = { Roles() },
-            Version = typeof(NodeReporter).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion,
+            Version = ProgramVersion.Current.Release,
             StartedMillis = _records.StartedMillis,
             Problems = { Problems(tikv.Removed.IsCompletedSuccessfully ? await tikv.Removed.ConfigureAwait(false) : null) },
             Resources = Resources(),

@@ -124,6 +124,7 @@ public sealed class PdReset
         {
             Identity = ident is null ? null : new ClusterIdentityDecided { ClusterId = ident.ClusterId, ApiVersion = ident.ApiVersion },
             KeyKind = _engines.KeyKind,
+            ClusterVersion = _engines.ClusterVersion,
             Stores = { _stores },
             // A store without regions may have joined a cluster that has some, so it must not let PD create a first region either.
             Replicas = ident is null ? 0 : (uint)regions.Select(r => r.Peers.Count(p => p.Role == PeerRole.Voter)).Append(1).Max(),

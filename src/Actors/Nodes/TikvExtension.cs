@@ -145,8 +145,8 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>
     /// Completes when the engines are open, or fails with the first reason why they could not be opened (the directory is in use, belongs
-    /// to another store, or has a newer format). The node keeps trying, but a host that is just starting should rather give up. Never
-    /// completes on a node that keeps no data.
+    /// to another store, or needs another version of the program). The node keeps trying, but a host that is just starting should rather
+    /// give up. Never completes on a node that keeps no data.
     /// </summary>
     public Task<StoreEngines> Started => _started.Task;
 

@@ -240,6 +240,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
             MemberAcceptance = opened.MemberId is null ? Acceptance.Given : Acceptance.Awaited,
         };
+        ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
+        Start(VersionRecorder.Props(opened.Engines), "version");
         Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, _extension.FreeSpace, opened.Engines, _extension.Disk), "disk");
         Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
         if (opened.MemberId is { } member)

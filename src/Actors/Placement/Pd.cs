@@ -1,10 +1,12 @@
 using System.Security.Cryptography;
 using Akka.Actor;
+using Akka.Cluster;
 using Akka.Event;
 using Akka.Pattern;
 using Akka.Persistence;
 using Google.Protobuf;
 using TiKvActors.Actors.Backups;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Meta;
 using TiKvActors.Placement;
@@ -94,6 +96,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly PdRandom _random;
     private readonly PdState _state;
     private readonly MetaClient _group = MetaClient.Get(Context.System);
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly PdSiteRecord _sites = new(MetaClient.Get(Context.System));
     private readonly MonotonicClock _clock;
     private readonly TimestampOracle<TimestampCaller> _timestamps;
@@ -121,7 +124,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     public Pd(PdSettings settings, PdRandom random)
     {
         (_settings, _random, _clock) = (settings, random, _group.Clock);
-        _state = new PdState(settings.Config, random.IncarnationId(), () => _group.Members);
+        var cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
+        _state = new PdState(
+            settings.Config, random.IncarnationId(), () => _group.Members,
+            () => cluster is null ? [] : ClusterAdministration.State(cluster).Members);
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _metrics = new PdMetrics(settings.Config.Address, _state);
         JournalPluginId = "akka.persistence.journal.replicated";
@@ -162,10 +168,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _appliedSequenceNr = LastSequenceNr;
                 _storedBy = _group.PdJournal.StoredBy(LastSequenceNr);
                 ScheduleSnapshot();
-                if (_state.IsFounded)
-                    Start([]);
-                else
+                if (!_state.IsFounded)
                     FoundCluster();
+                else if (_version.Check(_state.ClusterVersion))
+                    Start([]);
                 break;
         }
     }
@@ -178,7 +184,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         if (_group.Identity.Current is not { ClusterId: not 0 and var existing })
         {
-            Start(Founding.New(_settings.Config, _random.ClusterId()));
+            Start(Founding.New(_settings.Config, _random.ClusterId(), ProgramVersion.Current.Oldest));
             return;
         }
 
@@ -200,6 +206,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void Serve()
     {
         _log.PdServes(_state.ClusterId, _state.Stores.Count(), _state.Regions.Count);
+        _version.Learn(_state.ClusterVersion);
         _events.Started(_settings.Config.Address, _state.StoreConditionsAt(_clock.Now));
         Warn();
         var window = _state.TimestampWindow;
@@ -402,12 +409,21 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             _log.ClusterBootstrapped(bootstrapped.FirstRegion.Id, string.Join(", ", bootstrapped.FirstRegion.Peers.Select(p => p.StoreId)));
         else if (@event is StoreTableChanged { Store: var store })
             _log.StoreChanged(store.Id, store.Address, store.NodeState);
+        else if (@event is ClusterVersionChanged changed)
+            NoteVersion(changed);
         else if (@event is ReplicasChanged { Replicas: var replicas })
             _log.ReplicasChanged(replicas);
         else if (@event is VerdictChanged { Verification.Verdict: RegionVerification.Types.Verdict.Equal } equal)
             _log.ReplicasEqualAgain(equal.RegionId);
         else if (@event is VerdictChanged { RegionId: var id, Verification: var finding })
             _log.ReplicasNotEqual(id, ReplicaHealth.Describe(finding), ReplicaReplacement.Remedy(id, finding));
+    }
+
+    private void NoteVersion(ClusterVersionChanged changed)
+    {
+        _log.ClusterVersionChanged(changed.Version, changed.IsHeld ? "held" : "not held");
+        _events.VersionChanged(changed);
+        _version.Learn(changed.Version);
     }
 
     // ---- Timestamps
@@ -545,6 +561,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         Context.Stop(Self);
     }
 
-    protected override void OnRecoveryFailure(Exception reason, object? message = null) =>
+    protected override void OnRecoveryFailure(Exception reason, object? message = null)
+    {
+        // An event that this program doesn't know comes after the one that raised the version.
+        if (_state.ClusterVersion > ProgramVersion.Current.Newest)
+            _version.Check(_state.ClusterVersion);
         _log.PdFailed("its state could not be recovered", reason);
+    }
 }

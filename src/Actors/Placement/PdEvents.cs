@@ -34,6 +34,9 @@ internal sealed class PdEvents(EventLog events)
         }
     }
 
+    public void VersionChanged(ClusterVersionChanged changed) =>
+        events.Record(Kind.Membership, $"The cluster version is {(changed.IsHeld ? "held at " : "")}{changed.Version}");
+
     public void OperatorEnded(RegionOperator ended)
     {
         var (goal, seconds) = (ended.Goal, (ended.EndedAt - ended.Began).TotalSeconds.ToString("0.#", CultureInfo.InvariantCulture));

@@ -45,6 +45,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected readonly TikvSettings _settings;
     protected readonly NodeState _node;
     protected readonly DamagedReplicas _damaged = new();
+    protected readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     protected readonly ILoggingAdapter _log = LiveLog.Of(Context);
     protected IActorRef _slowWorker = null!;
 
@@ -363,6 +364,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             return;
         }
 
+        // Raft repeats what is lost until the node has recorded the version.
+        if (!_version.Accepts(batch.ClusterVersion))
+            return;
         if (batch.Journal is { } report && !_node.Engines.Witness.Accept(NameOf(from), report))
         {
             throw new StaleDirectoryException(

@@ -48,6 +48,7 @@ internal sealed class StoreLink : UntypedActor
     private readonly LinkSettings _settings;
     private readonly StoreQueues _queues;
     private readonly StoreTopology _topology;
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private string? _address;
     private ActorSelection? _store;
@@ -145,7 +146,7 @@ internal sealed class StoreLink : UntypedActor
 
     private void Send(StoreRaftBatch batch)
     {
-        (batch.Header, batch.Journal) = (_header, _report());
+        (batch.Header, batch.Journal, batch.ClusterVersion) = (_header, _report(), _version.Current);
         _store?.Tell(batch);
     }
 

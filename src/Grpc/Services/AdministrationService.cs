@@ -30,6 +30,9 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<SetReplicasResponse> SetReplicas(SetReplicasRequest request, ServerCallContext context) =>
         actors.AskPdAsync<SetReplicasResponse>(request, context);
 
+    public override Task<ClusterVersionResponse> HoldClusterVersion(HoldClusterVersionRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<ClusterVersionResponse>(request, context);
+
     public override Task<CreateKeyspaceResponse> CreateKeyspace(CreateKeyspaceRequest request, ServerCallContext context) =>
         actors.AskPdAsync<CreateKeyspaceResponse>(request, context);
 

@@ -13,16 +13,19 @@ internal static class ClusterCommand
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(200);
 
     public static Command Create(CommonOptions common) => new(
-        "cluster", "Members of the Akka cluster: show, join, safe-to-stop, leave, down\n\nExample: ./tkv ctl cluster show")
+        "cluster",
+        "Members and their versions: show, join, safe-to-stop, leave, down, hold-version, release-version"
+            + "\n\nExample: ./tkv ctl cluster show")
     {
-        Show(common), Join(common), SafeToStop(common), Leave(common), Down(common),
+        Show(common), Join(common), SafeToStop(common), Leave(common), Down(common), HoldVersion(common), ReleaseVersion(common),
     };
 
     private static Command Show(CommonOptions common)
     {
         var command = new Command(
             "show",
-            "List the members, as seen by the first endpoint that answers\n\nExample: ./tkv ctl cluster show --endpoint 127.0.0.1:2380");
+            "List the members and their versions, as seen by the first endpoint that answers"
+                + "\n\nExample: ./tkv ctl cluster show --endpoint 127.0.0.1:2380");
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
         {
             Print(await client.GetNodesAsync(cancellation), output);
@@ -120,6 +123,39 @@ internal static class ClusterCommand
         return command;
     }
 
+    private static Command HoldVersion(CommonOptions common) => ChangeHold(
+        common, "hold-version", "Keep new features off after an upgrade, so that nodes can go back to their former release",
+        (client, cancellation) => client.HoldClusterVersionAsync(cancellation));
+
+    private static Command ReleaseVersion(CommonOptions common) => ChangeHold(
+        common, "release-version", "Let PD turn new features on once all nodes have them; after that, no node can go back",
+        (client, cancellation) => client.ReleaseClusterVersionAsync(cancellation));
+
+    private static Command ChangeHold(
+        CommonOptions common, string name, string what, Func<AdminApi, CancellationToken, Task<ClusterVersionStatus>> change)
+    {
+        var command = new Command(name, $"{what}\n\nExample: ./tkv ctl cluster {name}");
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+        {
+            var status = await change(tikv.Admin, cancellation);
+            if (output.Json)
+                output.JsonLine(json => ClusterJson.Write(json, status));
+            else
+                output.Line(Describe(status));
+            return ExitCode.Done;
+        }));
+        return command;
+    }
+
+    private static string Describe(ClusterVersionStatus status)
+    {
+        var late = status.Nodes.Where(n => n.HoldsBack).Select(n => n.IsSilent ? $"{n.Address} (down, or just starting)" : n.Address);
+        var next = status.Next == 0 ? ""
+            : string.Join(", ", late) is { Length: > 0 } nodes ? $"; version {status.Next} waits for {nodes}"
+            : $"; all nodes support version {status.Next}";
+        return $"cluster version {status.Version}{(status.IsHeld ? ", held" : "")}{next}";
+    }
+
     private static Argument<string> Node() => new("NODE") { Description = "Address of the node (HOST:PORT), as 'show' lists it" };
 
     /// <summary>Returns the address under which the cluster knows a node.</summary>
@@ -140,12 +176,15 @@ internal static class ClusterCommand
         }
 
         output.Table(
-            ["NODE", "STATUS", "ROLES", "RUNS"],
+            ["NODE", "STATUS", "ROLES", "RELEASE", "RUNS"],
             state.Members.Select(m => new[]
             {
                 m.Address, m.Unreachable ? $"{m.Status}, unreachable" : m.Status, string.Join(",", m.Roles),
+                state.Versions?.Nodes.FirstOrDefault(n => n.Address == m.Address && !n.IsSilent)?.Release.Split('+')[0] ?? "?",
                 m.Address == state.Pd ? "PD" : "",
             }));
+        if (state.Versions is { } versions)
+            output.Line(Describe(versions));
         if (!state.Members.Any(m => m.Address == state.Self.Address))
             output.Message($"the node that answered, {state.Self.Address}, is {Standing(state)}");
     }

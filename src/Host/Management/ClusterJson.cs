@@ -29,12 +29,39 @@ internal static class ClusterJson
         json.WriteEndObject();
     }
 
+    public static void Write(Utf8JsonWriter json, ClusterVersionStatus status)
+    {
+        json.WriteStartObject();
+        json.WriteNumber("clusterVersion", status.Version);
+        json.WriteBoolean("held", status.IsHeld);
+        json.WriteNumber("next", status.Next);
+        json.WriteStartArray("nodes");
+        foreach (var node in status.Nodes)
+        {
+            json.WriteStartObject();
+            json.WriteString("address", node.Address);
+            json.WriteString("release", node.Release);
+            json.WriteNumber("newest", node.Newest);
+            json.WriteBoolean("silent", node.IsSilent);
+            json.WriteBoolean("holdsBack", node.HoldsBack);
+            json.WriteEndObject();
+        }
+
+        json.WriteEndArray();
+        json.WriteEndObject();
+    }
+
     public static void Write(Utf8JsonWriter json, ClusterStateResponse state)
     {
         json.WriteStartObject();
         json.WriteString("asked", state.Self.Address);
         json.WriteString("leader", state.Leader);
         json.WriteString("pd", state.Pd);
+        json.WritePropertyName("versions");
+        if (state.Versions is null)
+            json.WriteNullValue();
+        else
+            Write(json, state.Versions);
         json.WriteStartArray("members");
         foreach (var member in state.Members)
         {

@@ -19,6 +19,7 @@ internal static class CommandHints
         (@"AdminApi\.ChangeSettingAsync\(""label\.([^""]+)"", ""([^""]*)"", ID\)", "./tkv ctl store label ID $1=$2"),
         (@"AdminApi\.ChangeSettingAsync\(""([^""]+)"", N\)", "./tkv ctl config set $1 N"),
         (@"AdminApi\.RemovePlacementRuleAsync\(""([^""]+)""\)", "./tkv ctl placement remove $1"),
+        (@"AdminApi\.ReleaseClusterVersionAsync\(\)", "./tkv ctl cluster release-version"),
         (@"AdminApi\.CheckRegionsAsync\(\)", "./tkv ctl region check"),
         (@"AdminApi\.VerifyRegionAsync\((\d+)\)", "./tkv ctl region verify $1"),
         (@"AdminApi\.ReplaceReplicasAsync\((\d+), \[STORE\]\)", "./tkv ctl region replace-replica $1 STORE"),

@@ -34,9 +34,25 @@ internal static class AgreementChecks
         long Offset(NodeReport node) => node.ClockOffsetMillis - middle.ClockOffsetMillis;
     }
 
-    public static Finding? Versions(IReadOnlyList<NodeReport> nodes) => nodes.DistinctBy(n => n.Version).Count() < 2 ? null : Found(
-        Severity.Warning, Checks.Versions, $"the nodes run different versions: {Values(nodes.Select(n => (n.Address, n.Version)))}",
-        $"finish the upgrade ({Operations}#restart-nodes-one-by-one)");
+    /// <param name="status">Null if PD's view of the versions is not known.</param>
+    public static Finding? Versions(IReadOnlyList<NodeReport> nodes, ClusterVersionStatus? status)
+    {
+        const string Guide = "docs/operating/upgrades.md";
+        var problems = new List<string>();
+        if (nodes.DistinctBy(n => n.Version).Count() > 1)
+            problems.Add($"the nodes run different versions: {Values(nodes.Select(n => (n.Address, n.Version)))}");
+        if (status?.Nodes.Where(n => n.HoldsBack).ToList() is [_, ..] late)
+        {
+            var reasons = late.Select(n => $"{n.Address} ({(n.IsSilent ? "down, or just starting" : $"runs {n.Release}")})");
+            problems.Add($"cluster version {status.Next} waits for {List(reasons)}");
+        }
+
+        if (problems.Count > 0)
+            return Found(Severity.Warning, Checks.Versions, string.Join("; ", problems), $"finish the upgrade ({Guide})");
+        return status is not { IsHeld: true, Next: > 0 } ? null : Found(
+            Severity.Note, Checks.Versions, $"the cluster version is held at {status.Version}, although the nodes support {status.Next}",
+            "once no node has to go back to its former release, turn the new features on: AdminApi.ReleaseClusterVersionAsync()");
+    }
 
     /// <summary>Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.</summary>
     public static IEnumerable<Finding> Settings(IReadOnlyList<NodeReport> nodes)

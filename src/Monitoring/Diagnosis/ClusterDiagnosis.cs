@@ -20,7 +20,7 @@ internal static class ClusterDiagnosis
             .. RedundancyChecks.Run(report, layout, outage),
             .. ResourceChecks.Run([.. answered.Where(n => !outage.Explains(n))]),
             AgreementChecks.Clocks(answered),
-            AgreementChecks.Versions(answered),
+            AgreementChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
             .. AgreementChecks.Settings(answered),
             .. BackupChecks.Run(report),
         ];

@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Storage.Engines;
@@ -17,6 +18,9 @@ public sealed record StoreEnginesOptions
     public SharedBlockCache? BlockCache { get; init; }
 
     public ExpectedIdentity Expected { get; init; } = new();
+
+    /// <summary>The program that opens the directory. It must support the directory's cluster version.</summary>
+    public ProgramVersion Program { get; init; } = ProgramVersion.Current;
 
     public FailPoints FailPoints { get; init; } = new();
 

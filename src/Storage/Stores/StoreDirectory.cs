@@ -14,7 +14,7 @@ namespace TiKvActors.Storage.Stores;
 /// pid        the id of that process, or of the last one that did; only to name it in an error
 /// meta       MetaMembership, on members of the meta group
 /// members    MetaMemberBook, on nodes that have learnt of changes of the meta group (Actors)
-/// identity   StoreIdentity: format version, and, once known, cluster id, store id, API mode. Written before anything else
+/// identity   StoreIdentity: format and cluster version, and, once known, cluster id, store id, API mode. Written before anything else
 /// data/      the data engine
 /// raft/      the journal
 /// *.mark     for each engine, the number of its last sync (Watermark)

@@ -14,9 +14,10 @@ public sealed class StoreEngines : IDisposable
 {
     /// <summary>
     /// The format version of directories that this program writes. It can also read all lower versions. Since version 2 the identity may
-    /// say which keys the store has, raw or transactional.
+    /// say which keys the store has, raw or transactional. Since version 3 it has a <see cref="ClusterVersion"/>, which covers all later
+    /// changes of formats.
     /// </summary>
-    public const uint FormatVersion = 2;
+    public const uint FormatVersion = 3;
 
     /// <summary>The longest timeout that threads support, about 24 days.</summary>
     private static readonly TimeSpan _noTimeout = TimeSpan.FromMilliseconds(int.MaxValue);
@@ -107,6 +108,7 @@ public sealed class StoreEngines : IDisposable
 
     /// <exception cref="DirectoryInUseException"/>
     /// <exception cref="NewerFormatException"/>
+    /// <exception cref="UnsupportedVersionException"/>
     /// <exception cref="IdentityMismatchException"/>
     /// <exception cref="CorruptionException"/>
     /// <exception cref="StaleDirectoryException"/>
@@ -120,13 +122,15 @@ public sealed class StoreEngines : IDisposable
         try
         {
             directory.ThrowIfStale();
-            var identity = ReadOrCreateIdentity(directory);
+            var identity = ReadOrCreateIdentity(directory, options.Program);
             Check(directory.Root, identity.Ident, options.Expected);
             engines = new StoreEngines(directory, identity, options);
             // Make the directories' names durable, so that a power failure can't remove them with the writes that are acknowledged from now
             // on.
             DurableFile.SyncDirectory(directory.Root);
             engines.CheckCopies();
+            // From now on programs that know no cluster versions refuse the directory.
+            engines.RaiseClusterVersion(Math.Max(ClusterVersionOf(identity), options.Program.Assumed));
             return engines;
         }
         catch
@@ -151,7 +155,7 @@ public sealed class StoreEngines : IDisposable
                 return;
             }
             // Write the copies in the engines first: once the identity file names a store, both engines must agree with it.
-            var identity = new StoreIdentity { FormatVersion = FormatVersion, Ident = ident.Clone() };
+            var identity = new StoreIdentity(_identity) { Ident = ident.Clone() };
             Data.WriteIdentity(identity);
             Journal.WriteIdentity(identity);
             _directory.WriteIdentity(identity);
@@ -182,7 +186,31 @@ public sealed class StoreEngines : IDisposable
             if (_identity.KeyKind != KeyKind.Unknown)
                 throw new IdentityMismatchException(Directory, "kind of keys", NameOf(_identity.KeyKind), NameOf(kind));
             // Only the identity file contains the kind of keys. The copies in the engines only say which store owns them.
-            var identity = new StoreIdentity { FormatVersion = FormatVersion, Ident = _identity.Ident, KeyKind = kind };
+            var identity = new StoreIdentity(_identity) { KeyKind = kind };
+            _directory.WriteIdentity(identity);
+            _identity = identity;
+        }
+    }
+
+    /// <summary>The cluster version that a program must support to open the directory; 0 if none is known yet.</summary>
+    public uint ClusterVersion
+    {
+        get
+        {
+            lock (_identityGate)
+                return _identity.ClusterVersion;
+        }
+    }
+
+    /// <summary>Stores a higher cluster version; durable on return. Any other version changes nothing.</summary>
+    /// <exception cref="IOException"/>
+    public void RaiseClusterVersion(uint version)
+    {
+        lock (_identityGate)
+        {
+            if (version <= _identity.ClusterVersion)
+                return;
+            var identity = new StoreIdentity(_identity) { FormatVersion = FormatVersion, ClusterVersion = version };
             _directory.WriteIdentity(identity);
             _identity = identity;
         }
@@ -240,7 +268,10 @@ public sealed class StoreEngines : IDisposable
         _directory.Dispose();
     }
 
-    private static StoreIdentity ReadOrCreateIdentity(StoreDirectory directory)
+    private static uint ClusterVersionOf(StoreIdentity identity) =>
+        identity is { FormatVersion: < 3, ClusterVersion: 0 } ? ClusterVersions.First : identity.ClusterVersion;
+
+    private static StoreIdentity ReadOrCreateIdentity(StoreDirectory directory, ProgramVersion program)
     {
         string[] engines = [directory.Data, directory.Raft];
         var identity = directory.ReadIdentity();
@@ -249,11 +280,13 @@ public sealed class StoreEngines : IDisposable
             if (engines.FirstOrDefault(System.IO.Directory.Exists) is { } orphan)
                 throw new CorruptionException(
                     directory.Root, $"{orphan} exists, but the file 'identity' beside it is missing: it may have been deleted");
-            identity = new StoreIdentity { FormatVersion = FormatVersion };
+            identity = new StoreIdentity { FormatVersion = FormatVersion, ClusterVersion = program.Assumed };
             directory.WriteIdentity(identity);
         }
         if (identity.FormatVersion > FormatVersion)
             throw new NewerFormatException(directory.Root, identity.FormatVersion, FormatVersion);
+        if (ClusterVersionOf(identity) is > 0 and var version && program.WhyUnsupported(version, $"directory {directory.Root}") is { } why)
+            throw new UnsupportedVersionException(why);
         // RocksDB would create a new database instead, and delete the files that it doesn't know.
         var missing = engines.Select(e => Path.Combine(e, "CURRENT")).FirstOrDefault(f => !File.Exists(f));
         if (identity.Ident is { } ident && missing is not null)

@@ -110,7 +110,7 @@ public sealed class HostilePortTests
 
         yield return new Stranger.Spoken(ProtocolSerializer.Id, "unknown", [1, 2, 3]);
         yield return new Stranger.Spoken(UnknownSerializer, "x", [1, 2, 3]);
-        var header = new StoreHeader { ClusterId = clusterId, ToStoreId = storeId, FromStoreId = 99, ProtocolVersion = 1 };
+        var header = StoreProtocol.Header(clusterId, fromStore: 99, storeId);
         yield return Batch(new StoreRaftBatch { Header = header });
         foreach (var message in new[]
                  {

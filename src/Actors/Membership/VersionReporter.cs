@@ -1,0 +1,77 @@
+using Akka.Actor;
+using Akka.Cluster;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Actors.Membership;
+
+/// <summary>
+/// The actor <c>/system/tikv-version</c>, on every member of the cluster. Reports the program's version to PD, and learns the cluster
+/// version from the answers. Tells the system's owner if the program doesn't support that version.
+/// </summary>
+internal sealed class VersionReporter(TikvMembership membership) : UntypedActor, IWithTimers
+{
+    public const string Name = "tikv-version";
+
+    private sealed class Report
+    {
+        public static readonly Report Instance = new();
+    }
+
+    private sealed record Refused(string Why);
+
+    private static readonly TimeSpan _interval = TimeSpan.FromSeconds(2);
+
+    private readonly Cluster _cluster = Cluster.Get(Context.System);
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    public static Props Props(TikvMembership membership) => Akka.Actor.Props.Create(() => new VersionReporter(membership));
+
+    protected override void PreStart()
+    {
+        Timers.StartPeriodicTimer(nameof(Report), Report.Instance, _interval);
+        _version.Refused.PipeTo(Self, success: why => new Refused(why));
+    }
+
+    protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case Report:
+                SendReport();
+                break;
+            case ClusterVersionResponse { Status: { } status } when PdSingleton.IsPdPath(Sender.Path):
+                _version.Status = status;
+                _version.Learn(status.Version);
+                break;
+            case ClusterVersionResponse:
+                // PD isn't serving yet, or the sender is not PD.
+                break;
+            case Refused refused:
+                membership.Refuse(refused.Why);
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    /// <summary>Sends the report to PD's node, because a member without a node of its own has no proxy for PD.</summary>
+    private void SendReport()
+    {
+        if (ClusterAdministration.State(_cluster) is not { Pd.Length: > 0 } state)
+            return;
+        var report = new ReportVersionRequest
+        {
+            Header = new RequestHeader(),
+            Address = state.Self.Address,
+            Uid = state.Self.Uid,
+            Release = ProgramVersion.Current.Release,
+            Newest = ProgramVersion.Current.Newest,
+            WithNodes = _version.KeepsData,
+        };
+        Context.ActorSelection(NodePaths.Pd(Context.System, state.Pd)).Tell(report, Self);
+    }
+}

@@ -1,0 +1,17 @@
+namespace TiKvActors.Protocol;
+
+/// <summary>
+/// The cluster versions. Each one adds features that nodes without it would not understand, and nodes use these only once the cluster has
+/// reached it. See "Add a feature that older nodes don't understand" in CONTRIBUTING.md.
+/// </summary>
+public static class ClusterVersions
+{
+    /// <summary>The features of the first release. Every cluster has at least this version.</summary>
+    public const uint First = 1;
+
+    /// <summary>The oldest cluster version that this program supports.</summary>
+    public const uint Oldest = First;
+
+    /// <summary>The newest cluster version that this program supports.</summary>
+    public const uint Newest = First;
+}
