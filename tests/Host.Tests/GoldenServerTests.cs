@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keyspacepb;
 using Xunit.Abstractions;
 
@@ -22,7 +23,7 @@ public class GoldenServerTests(ITestOutputHelper print)
         if (Environment.GetEnvironmentVariable("TKV_WRITE_GOLDEN") == "1")
             await WriteAsync();
         using var root = new TemporaryDirectory();
-        Copy(Golden(), root.File("node-0"));
+        Copy(Golden("meta-group"), root.File("node-0"));
         await using var cluster = new ServerCluster(1, print) { Members = 1, Root = root.Path };
         await cluster.StartAsync(0);
         Assert.Equal("first", await cluster.RunAsync("raw", "get", "a"));
@@ -43,6 +44,33 @@ public class GoldenServerTests(ITestOutputHelper print)
         await cluster[0].KillAsync();
         await cluster.StartAsync(0);
         Assert.Equal("new", await cluster.RunAsync("raw", "get", "a"));
+    }
+
+    /// <summary>golden/466d7af2/README.md says how the directories were written.</summary>
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Cluster_of_the_last_build_without_cluster_versions_starts_after_a_full_stop()
+    {
+        using var root = new TemporaryDirectory();
+        Copy(Golden("466d7af2"), root.Path);
+        await using var cluster = new ServerCluster(3, print) { Root = root.Path };
+        await cluster.StartAsync(0, 1, 2);
+        Assert.Equal("a\tfirst\nlasting\tdecades\nz\tsecond", await cluster.RunAsync("raw", "scan"));
+        Assert.Equal("ada\t70\nzoe\t130", await cluster.RunAsync("txn", "scan"));
+        Assert.Equal("pear", await cluster.RunAsync("raw", "get", "cart", "--keyspace", "shop"));
+        Assert.Equal("paid", await cluster.RunAsync("txn", "get", "order", "--keyspace", "shop"));
+
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
+        Assert.InRange((await tikv.Raw.GetTtlAsync("lasting"))!.Value.Remaining!.Value, TimeSpan.FromDays(365), TimeSpan.MaxValue);
+        Assert.Contains(await tikv.Admin.ListRegionsAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
+        await cluster.RunAsync("raw", "put", "a", "new");
+        await cluster.RunAsync("txn", "put", "zoe", "new");
+        Assert.Equal(("new", "new"), (await cluster.RunAsync("raw", "get", "a"), await cluster.RunAsync("txn", "get", "zoe")));
+        await cluster.RunAsync("ctl", "region", "verify");
+        await Eventually.TrueAsync(
+            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: ClusterVersions.Newest } versions
+                && versions.Nodes.Count(node => !node.IsSilent) == 3,
+            "all nodes have reported their version");
     }
 
     private async Task WriteAsync()
@@ -66,10 +94,11 @@ public class GoldenServerTests(ITestOutputHelper print)
         }
 
         await cluster[0].KillAsync();
-        Copy(root.File("node-0"), Golden());
+        Copy(root.File("node-0"), Golden("meta-group"));
     }
 
-    private static string Golden([CallerFilePath] string here = "") => Path.Combine(Path.GetDirectoryName(here)!, "golden", "meta-group");
+    private static string Golden(string name, [CallerFilePath] string here = "") =>
+        Path.Combine(Path.GetDirectoryName(here)!, "golden", name);
 
     /// <summary>Copies a directory without the files that only a running process needs, and those that RocksDB does not need.</summary>
     private static void Copy(string from, string to)

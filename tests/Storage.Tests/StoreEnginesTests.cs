@@ -90,6 +90,46 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen();
     }
 
+    [Theory]
+    [InlineData(1u, 1u, "too old")]
+    [InlineData(3u, 4u, "too new")]
+    public void Program_that_does_not_support_the_cluster_version_is_refused_and_changes_nothing(uint oldest, uint newest, string reason)
+    {
+        var writer = _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("writer", 1, 2) };
+        _store.Reopen().RaiseClusterVersion(2);
+        _store.Engines.RaiseClusterVersion(1);
+        _store.Engines.SetIdent(Ident());
+        _store.Engines.SetKeyKind(KeyKind.Raw);
+        _store.Close();
+        var before = Contents();
+
+        _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("other", oldest, newest) };
+        var error = Assert.Throws<UnsupportedVersionException>(() => _store.Reopen());
+        Assert.Contains($"{reason}: directory {_store.Directory} has cluster version 2", error.Message);
+        Assert.Equal(before, Contents());
+        _store.Options = writer;
+        Assert.Equal(2u, _store.Reopen().ClusterVersion);
+
+        List<string> Contents() => [.. Directory.GetFiles(_store.Directory, "*", SearchOption.AllDirectories).Order()
+            .Select(file => $"{file} {Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}")];
+    }
+
+    [Fact]
+    public void Directory_without_a_cluster_version_has_the_first_one_and_gets_a_format_that_earlier_programs_refuse()
+    {
+        _store.Reopen().SetIdent(Ident());
+        _store.Close();
+        WriteIdentityFile(new StoreIdentity { FormatVersion = 2, Ident = Ident(), KeyKind = KeyKind.Raw });
+        _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("later", 2, 3) };
+        Assert.Contains("too new", Assert.Throws<UnsupportedVersionException>(() => _store.Reopen()).Message);
+
+        _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("first", 1, 1) };
+        _store.Reopen();
+        Assert.Equal(
+            new StoreIdentity { FormatVersion = 3, Ident = Ident(), KeyKind = KeyKind.Raw, ClusterVersion = 1 },
+            StoreDirectory.ReadIdentity(_store.Directory));
+    }
+
     [Fact]
     public void Kind_of_keys_cannot_be_changed_once_it_is_recorded()
     {

@@ -232,6 +232,31 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Nodes_that_hold_an_upgrade_back_are_named()
+    {
+        _report.Cluster.Versions = new ClusterVersionStatus
+        {
+            Version = 1,
+            Next = 2,
+            Nodes =
+            {
+                new NodeVersion { Address = "n1", Release = "1.1.0" },
+                new NodeVersion { Address = "n2", Release = "1.0.0", HoldsBack = true },
+                new NodeVersion { Address = "n3", Release = "1.1.0", HoldsBack = true, IsSilent = true },
+            },
+        };
+        Assert.Equal(
+            "Cluster version 2 waits for n2 (runs 1.0.0) and n3 (down, or just starting).", Single(Severity.Warning, "versions").Problem);
+    }
+
+    [Fact]
+    public void Hold_that_keeps_features_off_is_a_note()
+    {
+        _report.Cluster.Versions = new ClusterVersionStatus { Version = 1, Next = 2, IsHeld = true };
+        Assert.StartsWith("The cluster version is held at 1", Single(Severity.Note, "versions").Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Wrong_clock_is_named_even_if_it_is_that_of_the_node_that_reports()
     {
         foreach (var node in _report.Nodes.Skip(1))
