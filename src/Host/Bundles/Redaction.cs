@@ -29,6 +29,7 @@ internal static partial class Redaction
         ["tikvactors.MetaMembersResponse.Member"] = ["address"],
         ["tikvactors.NodeReport"] = ["address", "error", "roles", "version", "log_level"],
         ["tikvactors.NodeSetting"] = ["name", "origin"],
+        ["tikvactors.NodeVersion"] = ["address", "release"],
         ["tikvactors.Operator"] = ["kind"],
         ["tikvactors.PdSetting"] = ["name", "value", "initial_value"],
         ["tikvactors.RoundTrip"] = ["address"],
