@@ -62,7 +62,7 @@ internal static class CallRules
             _change, Administration, "RemoveStore", "CancelStoreRemoval", "RecoverRegions", "SetReplicas", "CreateKeyspace",
             "ReplaceReplicas", "AddOperator", "CancelOperator", "ChangeScheduler", "ChangeSetting", "ChangePlacementRule", "BeginImport",
             "EndImport", "RaiseTimestamps", "AddBackupSchedule", "ChangeBackupSchedule", "CreateFeed", "ChangeFeed", "ChangeAccess",
-            "CompactStore", "ChangeMembers", "ChangeCluster", "SetLogLevel"),
+            "CompactStore", "ChangeMembers", "ChangeCluster", "HoldClusterVersion", "SetLogLevel"),
     ]).ToFrozenDictionary();
 
     /// <param name="method">The path of the call, such as <c>/pdpb.PD/Tso</c>.</param>

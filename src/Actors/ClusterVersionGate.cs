@@ -6,7 +6,7 @@ namespace TiKvActors.Actors;
 
 /// <summary>
 /// The cluster version as this node knows it. It says which features the node may use, and keeps out messages that need a version that
-/// the node has not recorded in its directory (docs/internals/adr/0014-cluster-version.md). Thread-safe.
+/// the node has not recorded in its directory (docs/internals/adr/0015-cluster-version.md). Thread-safe.
 /// </summary>
 public sealed class ClusterVersionGate : IExtension
 {

@@ -7,7 +7,7 @@ namespace TiKvActors.Placement.Versions;
 
 /// <summary>
 /// Keeps the cluster version, and raises it once all nodes of the cluster support a newer one
-/// (docs/internals/adr/0014-cluster-version.md). The nodes' reports are not persisted: a report counts only while the actor system that
+/// (docs/internals/adr/0015-cluster-version.md). The nodes' reports are not persisted: a report counts only while the actor system that
 /// sent it is a reachable member. So a node that is down always holds the version back, because it may return with any program.
 /// </summary>
 /// <param name="metaMembers">Returns the current members of the meta group.</param>
