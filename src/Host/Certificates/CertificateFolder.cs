@@ -42,13 +42,21 @@ internal sealed partial class CertificateFolder(string path)
     /// <summary>Creates or replaces the certificate of a node or of a user.</summary>
     /// <param name="hosts">The names and addresses of a node. Empty for a user, whose certificate is then valid only for clients.</param>
     /// <returns>When the certificate expires, which is never after the authority does.</returns>
-    /// <exception cref="CommandException">The name or a host is invalid, or the authority cannot be used.</exception>
+    /// <exception cref="CommandException">
+    /// The name or a host is invalid, a node would replace a user or a user a node, or the authority cannot be used.
+    /// </exception>
     public DateTimeOffset Issue(string name, IReadOnlyCollection<string> hosts, TimeSpan validFor)
     {
         if (!FileName().IsMatch(name) || name.Equals(Authority, StringComparison.OrdinalIgnoreCase))
         {
             throw new CommandException(
                 ExitCode.BadUsage, $"\"{name}\" cannot be the name: use 1 to 64 letters, digits and . _ @ -, and not \"{Authority}\"");
+        }
+
+        if (IsOfNode(name) is { } isOfNode && isOfNode != hosts.Count > 0)
+        {
+            throw new CommandException(
+                ExitCode.Failed, $"{CertificateFile(name)} is the certificate of a {(isOfNode ? "node" : "user")}: choose another name");
         }
 
         using var key = NewKey();
@@ -65,6 +73,20 @@ internal sealed partial class CertificateFolder(string path)
             throw new CommandException(ExitCode.Failed, $"the authority in {path} has expired: create a new one in another folder");
         using var certificate = request.Create(authority, begins.Max(), ends.Min(), RandomNumberGenerator.GetBytes(16));
         return Save(name, certificate, key);
+    }
+
+    /// <returns>Null if the file is missing or damaged, so that nothing is lost if it is replaced.</returns>
+    private bool? IsOfNode(string name)
+    {
+        try
+        {
+            using var certificate = X509CertificateLoader.LoadCertificateFromFile(CertificateFile(name));
+            return certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().Any();
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException or CryptographicException)
+        {
+            return null;
+        }
     }
 
     private X509Certificate2 ReadAuthority()

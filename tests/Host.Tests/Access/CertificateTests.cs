@@ -22,6 +22,10 @@ public sealed class CertificateTests : IDisposable
 
         Assert.Contains("--renew", await CreateAsync(1, "node db1 --host db1"));
         await CreateAsync(2, "node db1 --host db1:2551 --renew");
+        Assert.Contains("of a node", await CreateAsync(1, "user db1 --renew"));
+        await CreateAsync(0, "user ada");
+        Assert.Contains("of a user", await CreateAsync(1, "node ada --host db2 --renew"));
+        await CreateAsync(0, "user ada --renew");
         await CreateAsync(2, "user ca --renew");
         await CreateAsync(2, "user ../ada");
         await CreateAsync(1, "authority");
