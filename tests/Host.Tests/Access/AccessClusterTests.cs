@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using TiKvActors.Client;
+using TiKvActors.Host.Playground;
 
 namespace TiKvActors.Host.Tests.Access;
 
@@ -69,6 +70,26 @@ public sealed class AccessClusterTests
                 },
                 $"node {node} answers {user} with {status}");
         }
+    }
+
+    [Fact]
+    public async Task Store_that_founds_a_new_PD_gives_it_the_grants()
+    {
+        await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
+        await cluster.Playground.TerminateAsync();
+        var (directory, offset) = (cluster.FileOf("store-2"), cluster.Playground.PortOffset + 1);
+        await using var reset = new TkvProcess($"ctl unsafe reset-pd --yes --data {directory} --seed {cluster.Playground.ActorAddress}");
+        Assert.True(await reset.ExitAsync() == 0, reset.Output);
+        var seed = reset.Output.Split(' ', '\n').First(word => word.Contains('@'));
+        var tls = string.Join(' ', new PlaygroundTls(cluster.FileOf()).Settings.Select(s => $"--set {s.Replace("\"", "\\\"")}"));
+
+        await using var server = new TkvProcess($"server --data {directory} --port-offset {offset} --role pd,store --seed {seed} {tls}");
+        await server.ReadyAsync();
+
+        await Eventually.TrueAsync(
+            async () => (await cluster.RunAsync("node", 0, "ctl user list")).Contains("reader"), "the new PD has the grants");
+        await cluster.RunAsync("shop", 1, "ctl keyspace create stolen");
+        await cluster.RunAsync("admin", 0, "ctl keyspace create shop");
     }
 
     [Fact]
