@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.IO.Compression;
 using System.Net.Http.Json;
+using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 
 namespace TiKvActors.Host.Tests;
@@ -81,6 +82,20 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     public async Task Installed_tool_is_called_tkv_in_its_help() =>
         Assert.Contains("Example: tkv playground", await feed.RunAsync("tools/tkv --help"));
 
+    [Fact]
+    public async Task Program_in_the_archive_stores_a_key_with_its_own_copy_of_dotnet()
+    {
+        var (name, offset) = ($"tkv-{Feed.Version}-{Feed.Runtime}", PlaygroundProcess.FreePortOffset());
+        await feed.RunAsync($"tar -xzf packages/{name}.tar.gz && test -f {name}/LICENSE");
+        var tkv = $"env -i DOTNET_ROOT=/nowhere {name}/tkv";
+        Assert.StartsWith(Feed.Version, await feed.RunAsync($"{tkv} --version"));
+        await using var server = feed.Start($"exec {tkv} server --data archive-data --port-offset {offset}");
+        await server.PrintsAsync("ready in");
+        var endpoint = $"--endpoint 127.0.0.1:{2379 + offset}";
+        Assert.Equal("world\n", await feed.RunAsync($"{tkv} raw put hello world {endpoint} && {tkv} raw get hello {endpoint}"));
+        Assert.Contains("includedFrameworks", File.ReadAllText(feed.File($"{name}/tkv.runtimeconfig.json")));
+    }
+
     /// <summary>A folder with the packages, the installed tool, and a playground that the tool runs.</summary>
     public sealed class Feed : IAsyncLifetime
     {
@@ -90,6 +105,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
         private Shell? _playground;
 
+        public static string Runtime => RuntimeInformation.RuntimeIdentifier;
+
         public string Packages => File("packages");
 
         public string Endpoint => $"127.0.0.1:{2379 + _portOffset}";
@@ -98,7 +115,9 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
 
         public async Task InitializeAsync()
         {
-            await using (var pack = new Shell($"./tkv pack --output {Packages} --version {Version}", Repository.Root))
+            // The archives for other systems can't be run here, and each takes a minute.
+            var command = $"./tkv pack --output {Packages} --version {Version} --runtimes {Runtime}";
+            await using (var pack = new Shell(command, Repository.Root))
                 await pack.SucceedsAsync();
             // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in the machine's cache.
             var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
@@ -154,7 +173,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             return name;
         }
 
-        private Shell Start(string command) => new(command, _directory.Path);
+        public Shell Start(string command) => new(command, _directory.Path);
     }
 
     /// <summary>A command that bash runs. Disposal ends it.</summary>

@@ -13,19 +13,15 @@ internal class TkvProcess : IAsyncDisposable
 
     /// <param name="within">A command that executes the command after it in the same process, such as <c>ip netns exec</c>.</param>
     public TkvProcess(string arguments, IReadOnlyDictionary<string, string>? environment = null, string? within = null)
+        : this(StartOf(arguments, environment, within))
     {
-        var (program, before) = within?.Split(' ', 2) is [var first, var rest] ? (first, $"{rest} dotnet ") : ("dotnet", "");
-        _process = new Process
-        {
-            StartInfo = new ProcessStartInfo(program, $"{before}\"{Program}\" {arguments}")
-            {
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-                RedirectStandardInput = true,
-            },
-        };
-        foreach (var (name, value) in environment ?? new Dictionary<string, string>())
-            _process.StartInfo.Environment[name] = value;
+    }
+
+    /// <param name="start">A command that ends up as <c>tkv</c> in the same process.</param>
+    public TkvProcess(ProcessStartInfo start)
+    {
+        start.RedirectStandardOutput = start.RedirectStandardError = start.RedirectStandardInput = true;
+        _process = new Process { StartInfo = start };
         _process.OutputDataReceived += (_, line) => Seen(line.Data);
         _process.ErrorDataReceived += (_, line) => Seen(line.Data);
         _process.Start();
@@ -108,6 +104,15 @@ internal class TkvProcess : IAsyncDisposable
         if (!_process.HasExited)
             await KillAsync();
         _process.Dispose();
+    }
+
+    private static ProcessStartInfo StartOf(string arguments, IReadOnlyDictionary<string, string>? environment, string? within)
+    {
+        var (program, before) = within?.Split(' ', 2) is [var first, var rest] ? (first, $"{rest} dotnet ") : ("dotnet", "");
+        var start = new ProcessStartInfo(program, $"{before}\"{Program}\" {arguments}");
+        foreach (var (name, value) in environment ?? new Dictionary<string, string>())
+            start.Environment[name] = value;
+        return start;
     }
 
     private void Seen(string? line)

@@ -253,6 +253,14 @@ public sealed class TikvExtension : IExtension
             ? [.. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false)).SelectMany(s => s.WhyUnsafeToStop()).Distinct()]
             : [NotServing];
 
+    /// <summary>
+    /// Returns those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can cure. A node that doesn't serve, or that the cluster
+    /// has not accepted, has none.
+    /// </summary>
+    public async Task<IReadOnlyList<string>> WhyStopShouldWaitAsync() => IsAccepted && ServingNode is { } node
+        ? [.. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false)).SelectMany(s => s.WhyStopShouldWait()).Distinct()]
+        : [];
+
     private NodeState? ServingNode => Node is { } node && (node.Services is not null || !Settings.StoreEnabled) ? node : null;
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>

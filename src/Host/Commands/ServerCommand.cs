@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
@@ -12,7 +13,7 @@ internal static class ServerCommand
         Run one node of a cluster, until Ctrl-C or SIGTERM
 
         Environment variables can replace options: TKV_CONFIG, TKV_ROLE, TKV_DATA, TKV_API, TKV_HOST, TKV_ADVERTISE_HOST, TKV_PORT,
-        TKV_SEED, TKV_SITE.
+        TKV_SEED, TKV_SITE, TKV_PROBES, TKV_STOP_WAIT.
         Options override these variables, variables override --set and the --config files, and these override the defaults in hocon/.
 
         Example: three nodes on this machine, each in a terminal of its own
@@ -20,6 +21,13 @@ internal static class ServerCommand
           ./tkv server --data data/2 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 1
           ./tkv server --data data/3 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 2
         """;
+
+    private static readonly Option<string?> _stopWait = new("--stop-wait")
+    {
+        Description = "After Ctrl-C or SIGTERM, keep serving for up to this time, such as 2m, until the cluster can spare the node "
+            + "(default: stop at once)",
+        HelpName = "TIME",
+    };
 
     public static Command Create()
     {
@@ -32,7 +40,7 @@ internal static class ServerCommand
         config.AcceptExistingOnly();
         var role = new Option<string?>("--role")
         {
-            Description = "Roles of the node: pd, store or both (default: pd,store)",
+            Description = "Roles of the node: pd, store or both; auto is both if --seed names this node, else store (default: pd,store)",
             HelpName = "pd,store",
         };
         var site = new Option<string?>("--site")
@@ -94,9 +102,16 @@ internal static class ServerCommand
             HelpName = "text|json",
         };
         logFormat.AcceptOnlyFromAmong("text", "json");
+        var probes = new Option<string?>("--probes")
+        {
+            Description = "Further port without TLS, for Kubernetes and load balancers; it has only the statuses of /alive and /ready "
+                + "(default: none)",
+            HelpName = "HOST:PORT",
+        };
         var command = new Command("server", Description)
         {
-            config, role, site, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, logFormat, set,
+            config, role, site, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, probes, _stopWait,
+            logFormat, set,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -117,6 +132,8 @@ internal static class ServerCommand
                 PortOffset = parsed.GetValue(portOffset),
                 HasGrpc = !parsed.GetValue(noGrpc),
                 AllowsPlaintext = parsed.GetValue(allowPlaintext),
+                Probes = AddressOf(parsed.GetValue(probes) ?? SystemText.Variable("TKV_PROBES")),
+                StopWait = StopWaitOf(parsed),
                 Seeds =
                     parsed.GetValue(seed) is { Length: > 0 } seeds ? [.. seeds.SelectMany(Split)] : Split(SystemText.Variable("TKV_SEED")),
             };
@@ -132,6 +149,21 @@ internal static class ServerCommand
         Description = "Setting that overrides the --config files, such as tikv.pd.initial-stores=5",
         HelpName = "KEY=VALUE",
     };
+
+    /// <summary>Returns how long a command may wait after a signal before it begins to stop: zero for all but this one.</summary>
+    /// <exception cref="CommandException">The time is malformed, or too long.</exception>
+    public static TimeSpan StopWaitOf(ParseResult parsed)
+    {
+        if (!parsed.CommandResult.Command.Options.Contains(_stopWait)
+            || (parsed.GetValue(_stopWait) ?? SystemText.Variable("TKV_STOP_WAIT")) is not { } text)
+            return TimeSpan.Zero;
+        var wait = Durations.Parse(_stopWait.Name, text);
+        return wait.TotalDays <= 1 ? wait : throw new CommandException(ExitCode.BadUsage, $"{_stopWait.Name} {text}: must be at most 1d");
+    }
+
+    private static (string Host, int Port)? AddressOf(string? probes) => probes is null
+        ? null
+        : NetworkAddress.Split(probes) ?? throw new CommandException(ExitCode.BadUsage, $"--probes {probes}: it must be host:port");
 
     private static string[] Split(string? list) =>
         list?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? [];

@@ -52,6 +52,7 @@ public static class Tkv
 
         try
         {
+            io.ProcessTerminationTimeout += ServerCommand.StopWaitOf(parsed);
             return await parsed.InvokeAsync(io, cancellation);
         }
         catch (Exception e)
@@ -81,7 +82,7 @@ public static class Tkv
             ConsoleCommand.Create(),
             BenchCommand.Create(),
             CompletionCommand.Create(),
-            ScriptCommand.Create("pack", "Write the NuGet packages: ./tkv pack [--output DIR] [--version VERSION]"),
+            ScriptCommand.Create("pack", "Write the NuGet packages and the archives of the program: ./tkv pack [--output DIR]"),
             ScriptCommand.Create("sim", "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"),
             ScriptCommand.Create("test", "Run the tests of the repository: ./tkv test [--full] [AREA]"),
         };

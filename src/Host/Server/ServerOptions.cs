@@ -17,10 +17,12 @@ internal sealed record ServerOptions
 {
     public const int DefaultPort = 2551;
 
+    private const string AutoRoles = "auto";
     private const string Tcp = "akka.remote.dot-netty.tcp";
     private const string PortKey = $"{Tcp}.port";
     private const string PublicPortKey = $"{Tcp}.public-port";
     private const string HostKey = $"{Tcp}.hostname";
+    private const string PublicHostKey = $"{Tcp}.public-hostname";
     private const string DirectoryKey = "tikv.data-directory";
 
     // The process runs nothing but this node.
@@ -36,6 +38,7 @@ internal sealed record ServerOptions
     /// <summary>The format of the log, text or json; null for the one in the configuration.</summary>
     public string? LogFormat { get; init; }
 
+    /// <summary>The roles, separated by commas. With <c>auto</c>, the seeds decide, so all nodes can have the same options.</summary>
     public string? Roles { get; init; }
 
     public string? DataDirectory { get; init; }
@@ -62,15 +65,24 @@ internal sealed record ServerOptions
     /// <summary>The PD nodes, in any order; see <see cref="SeedList"/>.</summary>
     public IReadOnlyList<string> Seeds { get; init; } = [];
 
+    /// <summary>The address of the <see cref="ProbeServer"/>; null for none.</summary>
+    public (string Host, int Port)? Probes { get; init; }
+
+    /// <summary>The longest time for which a node that is told to stop waits until the cluster can spare it.</summary>
+    public TimeSpan StopWait { get; init; }
+
     /// <exception cref="CommandException">A file, a setting or an address is invalid.</exception>
     /// <exception cref="CorruptionException">The data directory is damaged.</exception>
     public TikvNodeOptions ToNode()
     {
         IReadOnlyList<SettingSource> sources = [.. UserSettings.Sources(FlagsAsSettings().Concat(Settings), ConfigFiles), _defaults];
         var config = UserSettings.Combine(sources);
-        var roles = RolesIn(config);
         var given = Port ?? (config.HasPath(PortKey) ? config.ReadInt(PortKey) : DefaultPort);
         var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : new TikvNodeOptions().Host);
+        int? publicPort = config.HasPath(PublicPortKey) ? config.ReadInt(PublicPortKey) + PortOffset : null;
+        var roles = Roles == AutoRoles
+            ? RolesBySeeds(config.GetString(PublicHostKey, "") is { Length: > 0 } name ? name : host, publicPort ?? (given + PortOffset))
+            : RolesIn(config);
         var directory = roles.Contains(TikvRoles.Client)
             ? null
             : Path.GetFullPath(DataDirectory ?? (config.HasPath(DirectoryKey) ? config.GetString(DirectoryKey) : "data"));
@@ -80,7 +92,7 @@ internal sealed record ServerOptions
             DataDirectory = directory,
             Host = host,
             Port = given + PortOffset,
-            PublicPort = config.HasPath(PublicPortKey) ? config.ReadInt(PublicPortKey) + PortOffset : null,
+            PublicPort = publicPort,
             Members = Seeds.Count == 0 ? [] : SeedList.Number(Seeds, host, FoundersIn(directory)),
             Site = Site,
             ApiMode = ApiMode,
@@ -104,6 +116,15 @@ internal sealed record ServerOptions
             yield return "tikv.allow-plaintext=on";
         if (LogFormat is not null)
             yield return $"tikv.monitoring.log-format={LogFormat}";
+    }
+
+    private IReadOnlyCollection<string> RolesBySeeds(string host, int port)
+    {
+        if (Seeds.Count == 0)
+            throw new CommandException(ExitCode.BadUsage, $"--role {AutoRoles} needs --seed");
+        return SeedList.Members(Seeds, host, founders: []).Any(seed => seed.Address == NetworkAddress.Join(host, port))
+            ? [TikvRoles.Pd, TikvRoles.Store]
+            : [TikvRoles.Store];
     }
 
     private IReadOnlyCollection<string> RolesIn(Config config)

@@ -18,6 +18,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     private const string PublicHostKey = "akka.remote.dot-netty.tcp.public-hostname";
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan _surveyInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>Serves until it is cancelled.</summary>
@@ -34,6 +35,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         using var traces = TraceExport.Start(node.Config ?? Config.Empty);
         await using var host = await StartAsync(node, management);
         await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management, CommandHints.Apply) : null;
+        await using var probes = options.Probes is var (probeHost, probePort)
+            ? await ProbeServer.StartAsync(host, probeHost, probePort + options.PortOffset)
+            : null;
         host.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
         try
         {
@@ -51,9 +55,34 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
+            await WaitUntilSafeAsync(host);
             output.Message("stopping: this node hands its leaders to other nodes, then leaves the cluster");
             output.Flush();
             await host.StopAsync();
+        }
+    }
+
+    /// <summary>
+    /// Waits until the cluster can spare the node. The time is limited, because the other nodes may have stopped for good.
+    /// </summary>
+    private async Task WaitUntilSafeAsync(TikvHost host)
+    {
+        if (options.StopWait == TimeSpan.Zero)
+            return;
+        var watch = Stopwatch.StartNew();
+        var reported = "";
+        while (!host.Ended.IsCompleted && await Tikv.Get(host.System).WhyStopShouldWaitAsync() is { Count: > 0 } reasons)
+        {
+            var why = string.Join("; ", reasons);
+            if (watch.Elapsed >= options.StopWait)
+            {
+                output.Alert($"warning: --stop-wait is over, so this node stops although {why}");
+                return;
+            }
+
+            if (why != reported)
+                Report($"not safe to stop: {reported = why}");
+            await Task.Delay(_surveyInterval);
         }
     }
 

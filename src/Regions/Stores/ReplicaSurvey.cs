@@ -65,19 +65,26 @@ internal sealed class ReplicaSurvey
     }
 
     /// <summary>Returns why the store should not stop now; nothing if every region keeps a majority of up-to-date voters.</summary>
-    public IEnumerable<string> WhyUnsafeToStop()
+    public IEnumerable<string> WhyUnsafeToStop() => Name(NeedingStore(hasOtherMajority: false)) is { } small
+        ? WhyStopShouldWait().Append($"{small} would have no majority, because there are too few replicas")
+        : WhyStopShouldWait();
+
+    /// <summary>Returns those reasons of <see cref="WhyUnsafeToStop"/> that waiting can cure.</summary>
+    public IEnumerable<string> WhyStopShouldWait()
     {
         if (!_isComplete)
             yield return "some replicas of the node have not reported their state";
         if (Name(_regions.Where(r => r.Leader is null)) is { } leaderless)
             yield return $"no leader has answered for {leaderless}";
-        var needed = _regions.Where(r => r.Leader is not null && !r.Region.IsMajority(p => p.Id != r.Own.Id && r.IsUpToDate(p)))
-            .ToLookup(r => r.Region.IsMajority(p => p.Id != r.Own.Id));
-        if (Name(needed[true]) is { } weakened)
+        if (Name(NeedingStore(hasOtherMajority: true)) is { } weakened)
             yield return $"{weakened} would have no majority, because other replicas are down or still catching up";
-        if (Name(needed[false]) is { } small)
-            yield return $"{small} would have no majority, because there are too few replicas";
     }
+
+    /// <summary>Returns the regions that have no majority of up-to-date voters without the store.</summary>
+    /// <param name="hasOtherMajority">Whether the other voters would be a majority if all of them were up to date.</param>
+    private IEnumerable<Surveyed> NeedingStore(bool hasOtherMajority) => _regions.Where(r =>
+        r.Leader is not null && !r.Region.IsMajority(p => p.Id != r.Own.Id && r.IsUpToDate(p))
+        && r.Region.IsMajority(p => p.Id != r.Own.Id) == hasOtherMajority);
 
     /// <returns>Null if there are no regions.</returns>
     private static string? Name(IEnumerable<Surveyed> regions) => regions.Select(r => r.Region.Id).ToList() switch

@@ -107,6 +107,7 @@ public sealed class ReplicaSurveyTests
     {
         var only = new PeerCluster(1).Elect();
         Assert.Equal(["region 1 would have no majority, because there are too few replicas"], Survey(only, only).WhyUnsafeToStop());
+        Assert.Empty(Survey(only, only).WhyStopShouldWait());
     }
 
     private static ReplicaSurvey Survey(PeerCluster.Replica of, params PeerCluster.Replica[] answering) =>

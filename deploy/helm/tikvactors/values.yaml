@@ -1,0 +1,49 @@
+# docs/operating/kubernetes.md has the procedures that change these values.
+
+image:
+  repository: tikvactors
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullSecrets: []
+
+# The number of pods. Each has a store. Remove the stores of the last pods before you lower it.
+replicas: 3
+
+# The member ids of the first pods, which keep PD's state. A pod that has lost its volume needs a new id.
+pdMembers: [1, 2, 3]
+
+tls:
+  # A secret with tls.crt, tls.key and ca.crt. The certificate must be valid for servers and clients, and for
+  # *.RELEASE.NAMESPACE.svc.cluster.local.
+  secretName: ""
+  # Permits a cluster without that secret. Every pod that reaches it can then read and change everything.
+  allowPlaintext: false
+
+# The volume of each pod. Kubernetes refuses later changes of these values: resize the claims themselves.
+storage:
+  size: 100Gi
+  # Empty: the default class.
+  className: ""
+
+# A node derives its caches from the memory limit, which must be at least 1Gi.
+resources:
+  requests:
+    cpu: 2
+  limits:
+    memory: 8Gi
+
+# The longest time for which a pod that is deleted keeps serving because the cluster can't spare it.
+stopWaitSeconds: 120
+
+# Settings of all nodes, in HOCON. They win over those of the chart. A change restarts the pods one by one.
+config: ""
+
+# Further environment variables, such as the credentials for backups to S3.
+env: []
+
+# Whether each pod needs a machine of its own.
+onePodPerMachine: true
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+clusterDomain: cluster.local
