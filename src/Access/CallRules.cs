@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Etcdserverpb;
 
 namespace TiKvActors.Access;
 
-/// <summary>Who may make a call, and whether the audit log records it as a change.</summary>
+/// <summary>The level of access that a call needs, and whether the audit log records the call as a change.</summary>
 internal readonly record struct CallRule(Level Level, bool IsAudited = false);
 
 /// <summary>The rules for gRPC methods. Requests to regions are not listed here, but in <see cref="StoreRequest"/>.</summary>

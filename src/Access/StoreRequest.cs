@@ -26,7 +26,7 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
             ScanLockRequest { AllKeyspaces: false } m => Read(keys.Range(m.StartKey, m.EndKey)),
             MvccGetByKeyRequest m => Read(keys.Key(m.Key)),
             MvccGetByStartTsRequest => Read(keys),
-            // With a timestamp, the request holds up the commits of the whole region, whatever ranges it names.
+            // A request with a timestamp delays commits in the whole region, not only in its ranges, so it needs a grant.
             ReadIndexRequest m => m.StartTs == 0 ? new(Level.User) : Read(keys),
 
             // Readers need these to get past locks: see ReaderLocks.

@@ -66,7 +66,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
 
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back; with 2^64-1, also those whose locks
     /// have not.</param>
-    /// <returns>The number of locks that were removed. The others belong to transactions that are alive.</returns>
+    /// <returns>The number of locks that were removed. Locks of live transactions stay.</returns>
     /// <exception cref="RegionCallException">A region failed; some locks are left.</exception>
     public async Task<int> ResolveAsync(IReadOnlyList<LockInfo> locks, ulong now) =>
         locks.Count - (await _transactions.ClearAsync(this, locks, now)).Count;

@@ -204,7 +204,7 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
         stream.End();
     }
 
-    /// <summary>Divides a batch into the requests that go on to the store, and the answers to the others, if there are any.</summary>
+    /// <summary>Divides a batch into the admitted requests and the answers to the refused ones (null if none is refused).</summary>
     private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(Caller caller, BatchCommandsRequest batch)
     {
         var (admitted, refusals) = (batch, default(BatchCommandsResponse));

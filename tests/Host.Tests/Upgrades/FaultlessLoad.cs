@@ -13,7 +13,7 @@ internal sealed class FaultlessLoad : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task[] _running;
 
-    /// <summary>The acknowledged writes of each writer. Those with an even number write raw keys, the others run transactions.</summary>
+    /// <summary>The number of acknowledged writes of each writer. Even writers put raw keys, and odd writers run transactions.</summary>
     private readonly int[] _counts = new int[Writers];
 
     public FaultlessLoad(string endpoints)
