@@ -82,6 +82,7 @@ internal static partial class BenchCommand
             scan,
             ycsb,
             ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
+            ScriptCommand.Create("bench campaign", "Check a cluster under faults for hours, with backups, and watch its use of resources"),
             ScriptCommand.Create("bench stops", "Measure how long clients wait when a node stops, or when a region changes"),
             ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
             ScriptCommand.Create("bench sites", "Measure latencies and failovers of a cluster over three sites"),

@@ -7,7 +7,9 @@ namespace TiKvActors.Host.Playground;
 internal static class ChildProcess
 {
     /// <param name="assembly">The assembly with the program's entry point.</param>
-    public static Process Start(Assembly assembly, IEnumerable<string> arguments)
+    /// <param name="environment">Variables in addition to those of this process.</param>
+    public static Process Start(
+        Assembly assembly, IEnumerable<string> arguments, IEnumerable<KeyValuePair<string, string>>? environment = null)
     {
         var program = assembly.Location;
         var info = Environment.ProcessPath is { } path
@@ -21,6 +23,8 @@ internal static class ChildProcess
         info.RedirectStandardError = true;
         foreach (var argument in arguments)
             info.ArgumentList.Add(argument);
+        foreach (var (name, value) in environment ?? [])
+            info.Environment[name] = value;
         return Process.Start(info)!;
     }
 

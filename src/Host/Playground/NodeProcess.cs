@@ -39,6 +39,9 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
 
     public bool IsPaused { get; private set; }
 
+    /// <summary>Variables that the process gets at its next start, in addition to those of this process.</summary>
+    public IReadOnlyDictionary<string, string>? Environment { get; set; }
+
     /// <returns>Completes when the engines are open.</returns>
     /// <exception cref="CommandException">The process ended instead; the message is what it printed.</exception>
     public async Task StartAsync()
@@ -50,7 +53,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             if (IsRunning)
                 return;
             var before = _child;
-            _child = new Child(number, ChildProcess.Start(typeof(NodeProcess).Assembly, Arguments()), messages);
+            _child = new Child(number, ChildProcess.Start(typeof(NodeProcess).Assembly, Arguments(), Environment), messages);
             before?.Dispose();
             await _child.AnswerAsync();
         }

@@ -160,7 +160,8 @@ public class BenchCheckTests
 
     [Theory]
     [InlineData("--faults kill,flood: must be none, "
-        + "or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle", "--faults", "kill,flood")]
+        + "or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss",
+        "--faults", "kill,flood")]
     [InlineData("--seconds 0: must be from 1", "--seconds", "0")]
     [InlineData("/dev/null is empty", "--check-only", "/dev/null")]
     public async Task Invalid_arguments_are_named_with_exit_status_2(string expected, params string[] arguments)

@@ -12,7 +12,16 @@ internal sealed record CheckOptions
     /// <summary>The majority of three replicas or sites. If so many are away, some region may be without its majority.</summary>
     public const int Majority = 2;
 
+    /// <summary>The store whose process a campaign keeps alive, so that a leak in it has time to show.</summary>
+    public const int SparedStore = 1;
+
     public required TimeSpan Duration { get; init; }
+
+    /// <summary>Whether the check is a <see cref="Campaign.CampaignRun"/>.</summary>
+    public bool IsCampaign { get; init; }
+
+    /// <summary>How long no fault ends the process of <see cref="SparedStore"/>. Afterwards all stores can lose power at once.</summary>
+    public TimeSpan SparingTime => IsCampaign ? Duration * 0.9 : TimeSpan.Zero;
 
     /// <summary>The number of clients in all processes together.</summary>
     public required int Clients { get; init; }

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Stress.Campaign;
 
 namespace TiKvActors.Stress.Check;
 
@@ -15,28 +16,30 @@ internal sealed class CheckReport
     private readonly HistoryVerdict _verdict;
     private readonly TimeSpan _checkTime;
     private readonly CheckedFaults? _faults;
+    private readonly CampaignReport? _campaign;
     private readonly List<long> _writes;
     private readonly List<long> _reads;
 
-    private CheckReport(IReadOnlyList<HistoryOperation> history, HistoryVerdict verdict, TimeSpan checkTime, CheckedFaults? faults)
+    private CheckReport(
+        IReadOnlyList<HistoryOperation> history, HistoryVerdict verdict, TimeSpan checkTime,
+        CheckedFaults? faults, CampaignReport? campaign)
     {
-        (_history, _verdict, _checkTime, _faults) = (history, verdict, checkTime, faults);
+        (_history, _verdict, _checkTime, _faults, _campaign) = (history, verdict, checkTime, faults, campaign);
         var successes = history.Where(o => o.Outcome == HistoryOutcome.Ok).ToLookup(o => o.IsWrite, o => o.Completed);
         (_writes, _reads) = ([.. successes[true]], [.. successes[false]]);
     }
 
     /// <summary>Whether the check has passed. If no operation succeeded, it has not: then nothing was proved.</summary>
     public bool HasPassed => _verdict is { IsLinearizable: true, IsIsolated: true } && _writes.Count + _reads.Count > 0
+        && _campaign?.Failure is null
         && (_faults is null || (_faults is { Difference: null, WatchProblem: null } && _faults.HasResumed(_writes)));
 
     /// <param name="faults">Null if the history was recorded elsewhere.</param>
-    /// <exception cref="FormatException">A file is not a valid history.</exception>
-    public static CheckReport Of(IEnumerable<string> historyFiles, CheckedFaults? faults)
+    public static CheckReport Of(IReadOnlyList<HistoryOperation> history, CheckedFaults? faults, CampaignReport? campaign = null)
     {
-        var history = HistoryReader.Read(historyFiles);
         var watch = Stopwatch.StartNew();
         var verdict = HistoryChecker.Check(history);
-        return new CheckReport(history, verdict, watch.Elapsed, faults);
+        return new CheckReport(history, verdict, watch.Elapsed, faults, campaign);
     }
 
     public void Print(Output output)
@@ -63,6 +66,7 @@ internal sealed class CheckReport
             Kinds().Select(k => new[] { HistorySplitter.NameOf(k.Kind), Text(k.Ok), Text(k.Failed), Text(k.Unknown), Text(k.Lost) }));
         if (_faults is not null)
             PrintFaults(output, _faults);
+        _campaign?.Print(output);
         output.Line(string.Create(
             CultureInfo.InvariantCulture,
             $"checked    {_verdict.Operations:N0} operations on {_verdict.Keys:N0} keys in {_checkTime.TotalSeconds:0.0} s"));
@@ -129,7 +133,7 @@ internal sealed class CheckReport
         : _faults?.Difference is not null ? "REPLICAS DIFFER"
         : _faults?.WatchProblem is not null ? "A WATCH IS WRONG"
         : _writes.Count + _reads.Count == 0 ? "NOTHING SUCCEEDED"
-        : "SERVICE DID NOT RESUME";
+        : _campaign?.Failure ?? "SERVICE DID NOT RESUME";
 
     private void PrintJson(Output output) => output.JsonLine(json =>
     {

@@ -3,6 +3,8 @@ using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.Stress.Campaign;
+using TiKvActors.Stress.Disks;
 
 namespace TiKvActors.Stress.Check;
 
@@ -40,18 +42,23 @@ internal static class CheckRun
     private static async Task<CheckReport> RunAsync(
         CheckOptions options, string directory, string historyFile, Action<string> message, CancellationToken cancellation)
     {
-        await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory, "stores.log")));
+        await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory, "stores.log")) { AutoFlush = true });
         using var clients = new ClientProcesses(options, directory, message);
         var data = Path.Combine(directory, "data");
+        var layout = options.Sites is { } sites ? ProcessCluster.OverSites(data, sites) : ProcessCluster.Options(data, CheckOptions.Stores);
         await using var cluster = new RelayedCluster(
-            options.Sites is { } sites ? ProcessCluster.OverSites(data, sites) : ProcessCluster.Options(data, CheckOptions.Stores),
+            layout with { Settings = options.IsCampaign ? CampaignRun.Settings : [] },
             () => clients.Parties, line => log.Write(line + "\n"));
+        if (options.Faults.Contains(FaultKind.PowerLoss) && Gcc.Unavailable is null)
+            cluster.SimulateDisks(Path.Combine(directory, "disks"));
         var processes = cluster.Processes;
         await processes.StartAsync(cancellation);
         message($"{processes.Nodes.Count} stores are ready, with PD at {processes.Endpoints}; seed {options.Seed}");
         var plan = FaultSchedule.Plan(
             options.Faults, options.Duration, options.Sites?.Names.Count ?? CheckOptions.Stores, options.Processes, options.Seed);
-        foreach (var fault in plan)
+        if (options.IsCampaign)
+            plan = [.. plan.Select(fault => fault with { At = fault.At * CampaignRun.FaultSpacing })];
+        foreach (var fault in plan.Where(_ => !options.IsCampaign))
             message(fault.ToString());
         var hasCuts = plan.Any(f => f.Kind is FaultKind.Partition or FaultKind.ClientPartition);
         if (hasCuts && SocketOwners.Problem is { } problem)
@@ -63,21 +70,30 @@ internal static class CheckRun
             : new WatchOptions { From = WatchCursor.At(0), PreviousValues = true };
         await using var immediate = new CheckWatcher(processes.Endpoints, watch);
         await using var ordered = watch.Raw ? null : new CheckWatcher(processes.Endpoints, watch with { Ordered = true });
+        await using var campaign = options.IsCampaign ? new CampaignRun(cluster, options, directory, message) : null;
         await clients.StartAsync(processes.Endpoints, cluster.Routes);
         var began = HistoryWriter.Now;
-        var rest = Task.WhenAll(nemesis.RunAsync(cancellation), Task.Delay(options.Duration, cancellation));
-        await await Task.WhenAny(rest, clients.EndAsync());
+        var running = Task.WhenEach(
+            nemesis.RunAsync(cancellation), campaign?.RunAsync(cancellation) ?? Task.Delay(options.Duration, cancellation));
+        await await Task.WhenAny(AllOrFirstFailureAsync(running), clients.EndAsync());
         await processes.ServesAsync(cancellation);
         var ended = HistoryWriter.Now;
         message("all faults have ended; waiting for the clients to finish");
         await clients.StopAsync();
-        await HistoryReader.JoinAsync(clients.HistoryFiles.Where(File.Exists), historyFile, cancellation);
+        var ofCampaign = campaign is null ? null : await campaign.FinishAsync(cancellation);
+        await HistoryReader.JoinAsync(Directory.GetFiles(directory, HistoryWriter.FileNameOf("*")).Order(), historyFile, cancellation);
         var history = HistoryReader.Read([historyFile]);
         var ofWatches = await immediate.CheckAsync(history, cancellation)
             ?? (ordered is null ? null : await ordered.CheckAsync(history, cancellation));
 
         var difference = await processes.DifferenceOfReplicasAsync(cancellation);
         message("checking the history");
-        return CheckReport.Of([historyFile], new CheckedFaults(nemesis.Log, began, ended, difference, ofWatches));
+        return CheckReport.Of(history, new CheckedFaults(nemesis.Log, began, ended, difference, ofWatches), ofCampaign);
+    }
+
+    private static async Task AllOrFirstFailureAsync(IAsyncEnumerable<Task> tasks)
+    {
+        await foreach (var task in tasks)
+            await task;
     }
 }

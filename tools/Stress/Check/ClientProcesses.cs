@@ -20,13 +20,9 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, Ac
 
     private readonly ConcurrentDictionary<int, Running> _running = new();
     private readonly ConcurrentDictionary<int, int> _starts = new();
-    private readonly ConcurrentQueue<string> _historyFiles = new();
     private readonly TaskCompletionSource<string> _unexpectedEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string _endpoints = "";
     private string _routes = "";
-
-    /// <summary>The history files of all processes that were ever started.</summary>
-    public IEnumerable<string> HistoryFiles => _historyFiles;
 
     /// <summary>The running processes by process id. Thread-safe.</summary>
     public IReadOnlyDictionary<int, Party> Parties => _running.ToDictionary(p => p.Value.Id, p => Party.Client(p.Key));
@@ -67,7 +63,7 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, Ac
     {
         var life = _starts.AddOrUpdate(number, 1, (_, last) => last + 1);
         var name = string.Create(CultureInfo.InvariantCulture, $"{number}.{life}");
-        var history = Path.Combine(directory, $"history-{name}.jsonl");
+        var history = Path.Combine(directory, HistoryWriter.FileNameOf(name));
         var clients = (options.Clients + number - 1) / options.Processes;
         var seed = unchecked(options.Seed * 31 + number + (life - 1) * 1_000);
         string Text(int value) => value.ToString(CultureInfo.InvariantCulture);
@@ -83,7 +79,6 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, Ac
                 messages($"client process {name}: {text}");
         };
         process.BeginErrorReadLine();
-        _historyFiles.Enqueue(history);
         _running[number] = new Running(process, process.Id);
         _ = WatchAsync(number, process, name);
     }

@@ -38,7 +38,7 @@ public static class FaultSchedule
         };
         switch (kind)
         {
-            case FaultKind.Kill:
+            case FaultKind.Kill or FaultKind.PowerLoss:
                 return fault with
                 {
                     Length = Between(random, 0, 3_000),

@@ -104,6 +104,9 @@ public sealed class HistoryWriter : IDisposable
         WriteText(json, bytes);
     }
 
+    /// <summary>Returns the name of a process's history in the directory of a check.</summary>
+    public static string FileNameOf(string process) => $"history-{process}.jsonl";
+
     public void Dispose()
     {
         _json.Dispose();

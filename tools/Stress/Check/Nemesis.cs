@@ -4,6 +4,7 @@ using TiKvActors.Client;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.Stress.Disks;
 using OperatorStatus = TiKvActors.Protocol.Pdpb.OperatorStatus;
 
 namespace TiKvActors.Stress.Check;
@@ -33,6 +34,8 @@ internal sealed class Nemesis(
 
     private readonly IReadOnlyList<NodeProcess> _nodes = cluster.Processes.Nodes;
 
+    private readonly Stopwatch _watch = new();
+
     private bool _isShuffling;
 
     public FaultLog Log { get; } = new();
@@ -43,18 +46,18 @@ internal sealed class Nemesis(
     /// </summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
-        var watch = Stopwatch.StartNew();
+        _watch.Start();
         var late = TimeSpan.Zero;
         var underWay = new List<(PlannedFault Fault, Task Done)>();
         foreach (var fault in plan)
         {
-            var wait = fault.At + late - watch.Elapsed;
+            var wait = fault.At + late - _watch.Elapsed;
             if (wait > TimeSpan.Zero)
                 await Task.Delay(wait, cancellation);
             await ReadyAsync(fault, underWay, cancellation);
-            if (watch.Elapsed >= options.Duration)
+            if (_watch.Elapsed >= options.Duration)
                 break;
-            late = watch.Elapsed - fault.At;
+            late = _watch.Elapsed - fault.At;
             underWay.Add((fault, DoAsync(fault, cancellation)));
         }
 
@@ -101,6 +104,8 @@ internal sealed class Nemesis(
     private Task<string> PerformAsync(PlannedFault fault, CancellationToken cancellation) => fault.Kind switch
     {
         FaultKind.Kill => AwayAsync(fault, "killed, restarted", n => n.KillAsync(), n => n.StartAsync(), cancellation),
+        FaultKind.PowerLoss when Gcc.Unavailable is { } why => throw new ImpossibleException(why),
+        FaultKind.PowerLoss => AwayAsync(fault, "lost power, restarted", n => LosePowerAsync(n, fault), n => n.StartAsync(), cancellation),
         FaultKind.Pause => AwayAsync(fault, "paused, resumed", n => n.PauseAsync(), n => n.ResumeAsync(), cancellation),
         FaultKind.Stop => AwayAsync(fault, "stopped, restarted", n => n.StopAsync(), n => n.StartAsync(), cancellation),
         FaultKind.Partition => PartitionAsync(fault, cancellation),
@@ -121,7 +126,7 @@ internal sealed class Nemesis(
         PlannedFault fault, string what, Func<NodeProcess, Task> stop, Func<NodeProcess, Task> start, CancellationToken cancellation)
     {
         var first = await FirstAsync(fault, cancellation);
-        var victims = Take(fault.MeansAll ? _nodes.Count : 1, first);
+        var victims = Take(fault, first);
         try
         {
             await Task.WhenAll(victims.Select(stop));
@@ -134,6 +139,13 @@ internal sealed class Nemesis(
             foreach (var victim in victims)
                 Release(Party.Store(victim.Number));
         }
+    }
+
+    private async Task LosePowerAsync(NodeProcess node, PlannedFault fault)
+    {
+        await node.KillAsync();
+        var disk = cluster.Disks[node.Number - 1];
+        await Task.Run(() => disk.LosePower(keepNames: fault.Choice % 2 == 0, tails: "random", (ulong)(fault.Choice + node.Number)));
     }
 
     private async Task<string> ClientKillAsync(PlannedFault fault, CancellationToken cancellation)
@@ -157,12 +169,14 @@ internal sealed class Nemesis(
     }
 
     /// <summary>Returns stores, or whole sites, that no other fault has stopped; the given one comes first if it is free.</summary>
-    private List<NodeProcess> Take(int count, NodeProcess first)
+    private List<NodeProcess> Take(PlannedFault fault, NodeProcess first)
     {
+        var count = fault.MeansAll ? _nodes.Count : 1;
+        var spared = fault.Kind != FaultKind.Pause && _watch.Elapsed < options.SparingTime ? CheckOptions.SparedStore : 0;
         lock (_gate)
         {
             var inOrder = _nodes.Skip(first.Number - 1).Concat(_nodes.Take(first.Number - 1));
-            var free = inOrder.Where(n => !_taken.Contains(Party.Store(n.Number)))
+            var free = inOrder.Where(n => n.Number != spared && !_taken.Contains(Party.Store(n.Number)))
                 .GroupBy(n => UnitOf(n.Number)).Take(count).SelectMany(unit => unit).ToList();
             if (free.Count == 0)
                 throw new ImpossibleException("other faults affect all stores");

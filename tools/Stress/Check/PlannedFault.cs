@@ -37,6 +37,9 @@ public enum FaultKind
 
     /// <summary>PD moves leaders and replicas and merges regions at random, for a few seconds.</summary>
     Shuffle,
+
+    /// <summary>Like <see cref="Kill"/>, but the stores also lose what they have not synced.</summary>
+    PowerLoss,
 }
 
 /// <summary>The data that a cut in the network holds back.</summary>
@@ -79,20 +82,19 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
     /// <summary>Whether connections are reset and refused. Otherwise they stay open, and data arrives after the end of the cut.</summary>
     public bool Resets { get; init; }
 
-    /// <summary>A random number that chooses a region or a key.</summary>
+    /// <summary>A random number that chooses a region, a key, or what a power loss leaves.</summary>
     public int Choice { get; init; }
 
     /// <summary>Returns how many stores can't be part of a majority during the fault.</summary>
     public int StoresAway(int stores) => Kind switch
     {
-        FaultKind.Kill or FaultKind.Pause or FaultKind.Stop => MeansAll ? stores : 1,
+        _ when HaltsStores => MeansAll ? stores : 1,
         FaultKind.Partition => MeansAll ? stores : Other == 0 ? 1 : 0,
         _ => 0,
     };
 
     /// <summary>Whether some clients may have to wait during the fault.</summary>
-    public bool MayStopService =>
-        Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.Stop or FaultKind.Partition or FaultKind.ClientPartition;
+    public bool MayStopService => HaltsStores || Kind is FaultKind.Partition or FaultKind.ClientPartition;
 
     public bool IsOneWay => Kind is FaultKind.Partition or FaultKind.ClientPartition && Direction != CutDirection.Both;
 
@@ -100,6 +102,7 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
     {
         FaultKind.ClientPartition => "client-partition",
         FaultKind.ClientKill => "client-kill",
+        FaultKind.PowerLoss => "power-loss",
         _ => kind.ToString().ToLowerInvariant(),
     };
 
@@ -107,12 +110,14 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
         CultureInfo.InvariantCulture,
         $"fault {Number}, planned at {At.TotalSeconds:0.0} s: {NameOf(Kind)}{About}{HowLong}");
 
+    private bool HaltsStores => Kind is FaultKind.Kill or FaultKind.PowerLoss or FaultKind.Pause or FaultKind.Stop;
+
     private string HowLong =>
         Length > TimeSpan.Zero ? string.Create(CultureInfo.InvariantCulture, $" for {Length.TotalSeconds:0.0} s") : "";
 
     private string About => Kind switch
     {
-        FaultKind.Kill or FaultKind.Pause or FaultKind.Stop => $" of {Victim}",
+        _ when HaltsStores => $" of {Victim}",
         FaultKind.Partition when MeansAll => $" of all stores{How}",
         FaultKind.Partition => $" between {Victim} and {(Other == 0 ? "all other stores" : $"store {Other}")}{How}",
         FaultKind.ClientPartition => $" between {(Other == 0 ? "all clients" : $"client process {Other}")} and {Victim}{How}",

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
+using TiKvActors.Stress.Disks;
 
 namespace TiKvActors.Stress.Check;
 
@@ -10,12 +11,13 @@ internal sealed class RelayedCluster : IAsyncDisposable
 {
     private readonly List<StoreRelay> _relays;
     private readonly SiteLayout? _sites;
+    private readonly string _data;
     private readonly Func<IReadOnlyDictionary<int, Party>> _clients;
 
     /// <param name="clients">Returns the client processes by process id. Called on any thread.</param>
     public RelayedCluster(PlaygroundOptions options, Func<IReadOnlyDictionary<int, Party>> clients, Action<string> messages)
     {
-        (_clients, _sites, Network) = (clients, options.Sites, new Network(options.Sites));
+        (_clients, _sites, _data, Network) = (clients, options.Sites, options.DataDirectory!, new Network(options.Sites));
         _relays =
         [
             .. Enumerable.Range(1, options.Stores)
@@ -31,6 +33,22 @@ internal sealed class RelayedCluster : IAsyncDisposable
     public ProcessCluster Processes { get; }
 
     public Network Network { get; }
+
+    /// <summary>The stores' disks, in their order. Empty without <see cref="SimulateDisks"/>.</summary>
+    public IReadOnlyList<FaultFs> Disks { get; private set; } = [];
+
+    /// <summary>Gives each store a disk that can lose power. Must be called before the stores start.</summary>
+    /// <param name="directory">For what the disks remember, on the file system of the stores' data.</param>
+    public void SimulateDisks(string directory)
+    {
+        Disks =
+        [
+            .. Processes.Nodes.Select(node => new FaultFs(
+                new DirectoryInfo(PlaygroundNode.DirectoryOf(directory, node.Number)), PlaygroundNode.DirectoryOf(_data, node.Number))),
+        ];
+        foreach (var (node, disk) in Processes.Nodes.Zip(Disks))
+            node.Environment = disk.Environment;
+    }
 
     /// <summary>Returns a client in this process that is in one of the sites, counted from 1.</summary>
     public Task<TikvClient> ConnectAsync(int site, CancellationToken cancellation)

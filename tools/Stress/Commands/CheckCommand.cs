@@ -16,11 +16,7 @@ internal static class CheckCommand
         var processes = Numbers.Option("--processes", "Number of client processes", 3, 1, 64);
         var keys = Numbers.Option("--keys", "Number of distinct keys; fewer keys mean more conflicts", 60, 2, 9_999);
         var workload = Workload();
-        var seed = new Option<int?>("--seed")
-        {
-            Description = "Seed of the load and of the fault schedule, to repeat a run that printed it (default: random)",
-            HelpName = "N",
-        };
+        var seed = Seed();
         var faults = new Option<string>("--faults")
         {
             Description = "Kinds of faults to inject, or none",
@@ -49,10 +45,10 @@ internal static class CheckCommand
             Check that a cluster stays consistent and loses no data under faults
 
             Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops
-            stores, cuts connections between stores and between clients and stores, kills client processes, moves leaders and replicas,
-            and splits and merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and random-merge for a
-            few seconds. Several faults can overlap. With --sites, a fault of a store affects its whole site, and a transfer
-            chooses another primary site.
+            stores, cuts their power, cuts connections between stores and between clients and stores, kills client processes, moves
+            leaders and replicas, and splits and merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and
+            random-merge for a few seconds. Several faults can overlap. With --sites, a fault of a store affects its whole site, and a
+            transfer chooses another primary site.
 
             Then it checks that the clients' history is linearizable (with --workload txn: that the transactions had snapshot isolation,
             and that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and
@@ -129,6 +125,12 @@ internal static class CheckCommand
         return command;
     }
 
+    public static Option<int?> Seed() => new("--seed")
+    {
+        Description = "Seed of the load and of the fault schedule, to repeat a run that printed it (default: random)",
+        HelpName = "N",
+    };
+
     private static KeyKind KindOf(string? workload) =>
         workload == CheckOptions.NameOf(KeyKind.Transactional) ? KeyKind.Transactional : KeyKind.Raw;
 
@@ -148,7 +150,7 @@ internal static class CheckCommand
     {
         try
         {
-            var report = CheckReport.Of(files.Select(f => f.FullName), faults: null);
+            var report = CheckReport.Of(HistoryReader.Read(files.Select(f => f.FullName)), faults: null);
             report.Print(output);
             output.Flush();
             return report.HasPassed ? ExitCode.Done : ExitCode.Failed;

@@ -12,6 +12,7 @@ internal static class StressCommands
         new Command("bench", "Check or measure a cluster under faults\n\nExample: ./tkv bench check --seconds 60")
         {
             CheckCommand.Create(),
+            CampaignCommand.Create(),
             StopsCommand.Create(),
             ManyRegionsCommand.Create(),
             SitesCommand.Create(),

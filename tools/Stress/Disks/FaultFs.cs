@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace TiKvActors.Faults;
+namespace TiKvActors.Stress.Disks;
 
 /// <summary>
 /// Puts the file-system layer faultfs.c around a directory. Processes that are started with the variables of <see cref="Environment"/> use
@@ -12,16 +12,25 @@ internal sealed class FaultFs : IDisposable
     private static readonly Lazy<(string Library, string Tool)> _programs = new(() => (
         Gcc.Compile("faultfs.c", "faultfs.so", "-shared", "-fPIC"), Gcc.Compile("faultfs.c", "faultfs-tool", "-DFAULTFS_TOOL")));
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("tkv-faults-");
+    private readonly DirectoryInfo _folder;
 
+    /// <summary>Creates a temporary <see cref="Root"/>.</summary>
     public FaultFs()
+        : this(Directory.CreateTempSubdirectory("tkv-faults-"), root: null)
     {
+    }
+
+    /// <param name="folder">For the layer's own files, on the file system of the root. <see cref="Dispose"/> deletes it.</param>
+    /// <param name="root">Null for a directory in the folder.</param>
+    public FaultFs(DirectoryInfo folder, string? root)
+    {
+        (_folder, Root) = (folder, root ?? Path.Combine(folder.FullName, "data"));
         Directory.CreateDirectory(Root);
         Directory.CreateDirectory(State);
     }
 
     /// <summary>The directory whose files go through the layer.</summary>
-    public string Root => Path.Combine(_folder.FullName, "data");
+    public string Root { get; }
 
     private string State => Path.Combine(_folder.FullName, "state");
 
@@ -62,6 +71,14 @@ internal sealed class FaultFs : IDisposable
     /// <returns>One line for each file that lost data.</returns>
     public string LosePower(bool keepNames, string tails, ulong seed) =>
         Gcc.Run(_programs.Value.Tool, Root, State, keepNames ? "kept" : "lost", tails, seed.ToString(CultureInfo.InvariantCulture));
+
+    /// <summary>Counts the open descriptors of a process, without the two that the layer keeps for each file that was written.</summary>
+    public int CountDescriptors(int processId)
+    {
+        var targets = Directory.GetFileSystemEntries($"/proc/{processId}/fd").Select(link => new FileInfo(link).LinkTarget).ToList();
+        var images = Path.Combine(State, "img");
+        return targets.Count - 2 * targets.Count(target => target?.StartsWith(images, StringComparison.Ordinal) == true);
+    }
 
     public void Dispose() => _folder.Delete(recursive: true);
 }

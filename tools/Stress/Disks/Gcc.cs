@@ -1,6 +1,7 @@
 using System.Diagnostics;
+using System.Text;
 
-namespace TiKvActors.Faults;
+namespace TiKvActors.Stress.Disks;
 
 /// <summary>Compiles the C libraries that tests preload into processes, when the first test needs them.</summary>
 internal static class Gcc
@@ -11,7 +12,7 @@ internal static class Gcc
         : HasGcc() ? null : "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev";
 
     /// <param name="source">
-    /// The name of a source file in the directory of the test assembly. The output is written to the same directory.
+    /// The name of a source file in the directory of the program. The output is written to the same directory.
     /// </param>
     /// <returns>The path of the output. It is compiled again only if the source is newer.</returns>
     public static string Compile(string source, string name, params string[] options)
@@ -31,27 +32,15 @@ internal static class Gcc
     {
         using var process =
             Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
-        var errors = process.StandardError.ReadToEndAsync();
+        var errors = new StringBuilder();
+        process.ErrorDataReceived += (_, line) => errors.AppendLine(line.Data);
+        process.BeginErrorReadLine();
         var output = process.StandardOutput.ReadToEnd();
         process.WaitForExit();
         return process.ExitCode == 0
-            ? output : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors.Result}{output}");
+            ? output : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors}{output}");
     }
 
     private static bool HasGcc() =>
         (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Any(folder => File.Exists(Path.Combine(folder, "gcc")));
-}
-
-/// <summary>A test that needs a preloaded library.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class GccFactAttribute : FactAttribute
-{
-    public GccFactAttribute() => Skip = Gcc.Unavailable;
-}
-
-/// <inheritdoc cref="GccFactAttribute"/>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class GccTheoryAttribute : TheoryAttribute
-{
-    public GccTheoryAttribute() => Skip = Gcc.Unavailable;
 }
