@@ -37,6 +37,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <summary>PD's addresses, separated by commas.</summary>
     public string Endpoints => string.Join(',', _nodes.Take(_pds).Select(n => n.PdAddress));
 
+    /// <summary>The certificate with which this process calls the cluster; null if the cluster has no TLS.</summary>
+    public TikvTlsOptions? Tls { get; set; }
+
     /// <summary>Returns options with free ports.</summary>
     public static PlaygroundOptions Options(string root, int stores, int? pds = null) => new()
     {
@@ -162,7 +165,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
         {
             try
             {
-                return await TikvClient.ConnectAsync(Endpoints, options, cancellation);
+                return await TikvClient.ConnectAsync(Endpoints, options with { Tls = Tls }, cancellation);
             }
             catch (ConnectionFailedException) when (watch.Elapsed < _patience)
             {

@@ -43,6 +43,16 @@ public class BenchCheckTests
         Assert.True(exitCode == 0, error + output);
     }
 
+    [Deployment.ProgramFact("gcc")]
+    [Trait("Tier", "Full")]
+    public async Task Short_campaign_loses_nothing_and_restores_its_backups()
+    {
+        var (exitCode, output, error) = await RunAsync("bench", "campaign", "--minutes", "1", "--seed", "5");
+        Assert.True(exitCode == 0, error + output);
+        Assert.Contains("none lost", output, StringComparison.Ordinal);
+        Assert.Contains("backups    4 restored", output, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Recorded_stale_read_is_reported_with_exit_status_1()
     {

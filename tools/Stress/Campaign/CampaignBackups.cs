@@ -10,8 +10,8 @@ namespace TiKvActors.Stress.Campaign;
 /// Backs up the cluster under faults, and restores each backup at the end. The restored accounts join the history as a transaction that
 /// read them, so the checker proves that each backup is a snapshot with everything that was committed before the backup began.
 /// </summary>
-internal sealed class CampaignBackups(TikvClient client, string endpoints, CheckOptions options, string directory, Action<string> messages)
-    : IDisposable
+internal sealed class CampaignBackups(
+    TikvClient client, ProcessCluster cluster, CheckOptions options, string directory, Action<string> messages) : IDisposable
 {
     private const string Process = "backups";
 
@@ -46,7 +46,7 @@ internal sealed class CampaignBackups(TikvClient client, string endpoints, Check
         {
             await client.Backups.RestoreAsync(
                 _location, new RestoreOptions { Name = name, Keyspace = "DEFAULT", IntoKeyspace = name }, cancellation);
-            await using var copy = new TikvClient(endpoints, new TikvClientOptions { Keyspace = name });
+            await using var copy = await cluster.ConnectAsync(new TikvClientOptions { Keyspace = name }, cancellation);
             using var snapshot = await copy.Transactions.SnapshotAsync(cancellation);
             await new CallRecorder(history, 1).RunAsync(
                 HistoryKind.Transaction,

@@ -7,7 +7,7 @@ namespace TiKvActors.Stress.Campaign;
 internal sealed class CampaignRun : IAsyncDisposable
 {
     /// <summary>How many times farther apart faults are than in a check. The cluster needs quiet moments for GC and for backups.</summary>
-    public const int FaultSpacing = 4;
+    public const int FaultSpacing = 6;
 
     private readonly TikvClient _client;
     private readonly CheckOptions _options;
@@ -17,10 +17,11 @@ internal sealed class CampaignRun : IAsyncDisposable
 
     public CampaignRun(RelayedCluster cluster, CheckOptions options, string directory, Action<string> messages)
     {
-        _client = new TikvClient(cluster.Processes.Endpoints, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(60) });
+        _client = new TikvClient(
+            cluster.Processes.Endpoints, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(60), Tls = cluster.Processes.Tls });
         _options = options;
         _load = new OverwriteLoad(_client.Raw, options.Seed, messages);
-        _backups = new CampaignBackups(_client, cluster.Processes.Endpoints, options, directory, messages);
+        _backups = new CampaignBackups(_client, cluster.Processes, options, directory, messages);
         _sampler = new ResourceSampler(cluster, messages);
     }
 

@@ -43,16 +43,20 @@ internal static class CheckRun
         CheckOptions options, string directory, string historyFile, Action<string> message, CancellationToken cancellation)
     {
         await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory, "stores.log")) { AutoFlush = true });
-        using var clients = new ClientProcesses(options, directory, message);
+        var security = options.IsCampaign ? new CampaignSecurity(directory) : null;
+        using var clients = new ClientProcesses(options, directory, security?.Folder, message);
         var data = Path.Combine(directory, "data");
         var layout = options.Sites is { } sites ? ProcessCluster.OverSites(data, sites) : ProcessCluster.Options(data, CheckOptions.Stores);
         await using var cluster = new RelayedCluster(
-            layout with { Settings = options.IsCampaign ? CampaignRun.Settings : [] },
+            layout with { Settings = security is null ? [] : [.. CampaignRun.Settings, .. security.Settings] },
             () => clients.Parties, line => log.Write(line + "\n"));
         if (options.Faults.Contains(FaultKind.PowerLoss) && Gcc.Unavailable is null)
             cluster.SimulateDisks(Path.Combine(directory, "disks"));
         var processes = cluster.Processes;
+        processes.Tls = security?.AdministratorTls;
         await processes.StartAsync(cancellation);
+        if (security is not null)
+            await CampaignSecurity.EnableAsync(processes, cancellation);
         message($"{processes.Nodes.Count} stores are ready, with PD at {processes.Endpoints}; seed {options.Seed}");
         var plan = FaultSchedule.Plan(
             options.Faults, options.Duration, options.Sites?.Names.Count ?? CheckOptions.Stores, options.Processes, options.Seed);
@@ -68,8 +72,8 @@ internal static class CheckRun
         var watch = options.Workload == KeyKind.Raw
             ? new WatchOptions { Raw = true, CurrentValues = true }
             : new WatchOptions { From = WatchCursor.At(0), PreviousValues = true };
-        await using var immediate = new CheckWatcher(processes.Endpoints, watch);
-        await using var ordered = watch.Raw ? null : new CheckWatcher(processes.Endpoints, watch with { Ordered = true });
+        await using var immediate = new CheckWatcher(processes, watch);
+        await using var ordered = watch.Raw ? null : new CheckWatcher(processes, watch with { Ordered = true });
         await using var campaign = options.IsCampaign ? new CampaignRun(cluster, options, directory, message) : null;
         await clients.StartAsync(processes.Endpoints, cluster.Routes);
         var began = HistoryWriter.Now;

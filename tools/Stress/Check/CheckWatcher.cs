@@ -13,9 +13,9 @@ internal sealed class CheckWatcher : IAsyncDisposable
     private readonly CancellationTokenSource _end = new();
     private readonly Task _running;
 
-    public CheckWatcher(string endpoints, WatchOptions options)
+    public CheckWatcher(ProcessCluster cluster, WatchOptions options)
     {
-        (_client, _options) = (new TikvClient(endpoints), options);
+        (_client, _options) = (new TikvClient(cluster.Endpoints, new TikvClientOptions { Tls = cluster.Tls }), options);
         _running = RunAsync();
     }
 

@@ -10,7 +10,8 @@ namespace TiKvActors.Stress.Check;
 /// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced by another, which
 /// has its own name and its own history. Each process stops when its standard input is closed.
 /// </summary>
-internal sealed class ClientProcesses(CheckOptions options, string directory, Action<string> messages) : IDisposable
+/// <param name="certificates">The folder with the clients' certificate; null if the cluster has no TLS.</param>
+internal sealed class ClientProcesses(CheckOptions options, string directory, string? certificates, Action<string> messages) : IDisposable
 {
     /// <summary>What a process prints when its calls begin.</summary>
     public const string Connected = "connected";
@@ -72,6 +73,7 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, Ac
             "check-client", "--endpoint", _endpoints, "--routes", _routes, "--name", name, "--clients", Text(clients),
             "--keys", Text(options.Keys), "--seed", Text(seed), "--history", history, "--workload", CheckOptions.NameOf(options.Workload),
             .. options.Sites is { } sites ? [$"--site={sites.SiteOf(Party.Client(number))}"] : Array.Empty<string>(),
+            .. certificates is null ? Array.Empty<string>() : [$"--certificates={certificates}"],
         ]);
         process.ErrorDataReceived += (_, line) =>
         {

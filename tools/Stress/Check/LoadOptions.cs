@@ -7,7 +7,8 @@ namespace TiKvActors.Stress.Check;
 /// <param name="Process">The name of the client process.</param>
 /// <param name="Routes">The addresses to connect to, by the addresses that the cluster gives.</param>
 internal sealed record LoadOptions(
-    string Endpoints, IReadOnlyDictionary<string, string> Routes, string Process, int Clients, int Keys, int Seed, string? Site)
+    string Endpoints, IReadOnlyDictionary<string, string> Routes, string Process, int Clients, int Keys, int Seed, string? Site,
+    TikvTlsOptions? Tls)
 {
     /// <summary>The options of each client in the process.</summary>
     public TikvClientOptions Client => new()
@@ -15,6 +16,7 @@ internal sealed record LoadOptions(
         CallTimeout = TimeSpan.FromSeconds(10),
         ConnectTimeout = TimeSpan.FromSeconds(60),
         Site = Site,
+        Tls = Tls,
         TranslateAddress = address => Routes.GetValueOrDefault(address, address),
     };
 

@@ -418,7 +418,8 @@ internal sealed class Nemesis(
     }
 
     private Task<TikvClient> ConnectAsync(CancellationToken cancellation) => TikvClient.ConnectAsync(
-        cluster.Processes.Endpoints, new TikvClientOptions { ConnectTimeout = _adminTimeout, CallTimeout = _adminTimeout }, cancellation);
+        cluster.Processes.Endpoints,
+        new TikvClientOptions { ConnectTimeout = _adminTimeout, CallTimeout = _adminTimeout, Tls = cluster.Processes.Tls }, cancellation);
 
     private static string Text(TimeSpan time) => string.Create(CultureInfo.InvariantCulture, $"{time.TotalSeconds:0.0} s");
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.Stress.Campaign;
 using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Stress.Commands;
@@ -93,6 +94,7 @@ internal static class CheckCommand
         var routes = new Option<string>("--routes") { DefaultValueFactory = _ => "" };
         var name = new Option<string>("--name") { Required = true };
         var site = new Option<string?>("--site");
+        var certificates = new Option<string?>("--certificates");
         var clients = new Option<int>("--clients") { Required = true };
         var keys = new Option<int>("--keys") { Required = true };
         var seed = new Option<int>("--seed") { Required = true };
@@ -101,7 +103,7 @@ internal static class CheckCommand
         var command = new Command(
             "check-client",
             "Run a client process of 'tkv bench check' (internal)") { endpoint, routes, name, site, clients, keys, seed, history,
-            workload };
+            workload, certificates };
         command.Hidden = true;
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -110,7 +112,8 @@ internal static class CheckCommand
                 .ToDictionary(r => r[0], r => r[1]);
             var load = new LoadOptions(
                 parsed.GetRequiredValue(endpoint), ways, parsed.GetRequiredValue(name), parsed.GetRequiredValue(clients),
-                parsed.GetRequiredValue(keys), parsed.GetRequiredValue(seed), parsed.GetValue(site));
+                parsed.GetRequiredValue(keys), parsed.GetRequiredValue(seed), parsed.GetValue(site),
+                parsed.GetValue(certificates) is { } folder ? CampaignSecurity.TenantTls(folder) : null);
             Func<Action, CancellationToken, Task> run = KindOf(parsed.GetValue(workload)) == KeyKind.Transactional
                 ? new TransactionLoad(load, writer).RunAsync : new CheckLoad(load, writer).RunAsync;
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);

@@ -72,7 +72,7 @@ internal sealed class FaultFs : IDisposable
     public string LosePower(bool keepNames, string tails, ulong seed) =>
         Gcc.Run(_programs.Value.Tool, Root, State, keepNames ? "kept" : "lost", tails, seed.ToString(CultureInfo.InvariantCulture));
 
-    /// <summary>Counts the open descriptors of a process, without the two that the layer keeps for each file that was written.</summary>
+    /// <summary>Counts the open descriptors of a process, without the two that the layer keeps for each file that it tracks.</summary>
     public int CountDescriptors(int processId)
     {
         var targets = Directory.GetFileSystemEntries($"/proc/{processId}/fd").Select(link => new FileInfo(link).LinkTarget).ToList();

@@ -119,7 +119,7 @@ REAL(ssize_t, sendfile, int, int, off_t *, size_t)
 
 struct range { off_t from, to; struct range *next; };
 
-/* A file below the root that was opened for writing. Lives as long as the process: descriptors point to it. */
+/* A file below the root that was opened for writing. Lives until it is deleted and its last descriptor is closed. */
 struct file {
     ino_t ino;
     int reader;                 /* of the file itself */
@@ -127,6 +127,7 @@ struct file {
     off_t shrunk_to;            /* smallest size since the last sync, or -1 */
     struct range *dirty;        /* written since the last sync */
     pthread_mutex_t syncing;    /* a sync returns after what an earlier one took is copied */
+    int users; /* its open handles, and the table of files until it is deleted */
     struct file *next;
 };
 
@@ -368,6 +369,16 @@ static void copy_bytes(int from, int to, off_t start, off_t end)
     }
 }
 
+/* Call under lock. */
+static void release(struct file *file)
+{
+    if (!file || --file->users) return;
+    real_close(file->reader);
+    real_close(file->image);
+    forget_dirty(file);
+    free(file);
+}
+
 static struct file *find_file(ino_t ino)
 {
     struct file *file = files[ino % buckets];
@@ -381,7 +392,9 @@ static void forget_inode(ino_t ino)
     char image[PATH_MAX];
     for (struct file **at = &files[ino % buckets]; *at; at = &(*at)->next) {
         if ((*at)->ino != ino) continue;
-        *at = (*at)->next;
+        struct file *file = *at;
+        *at = file->next;
+        release(file);
         break;
     }
     real_unlink(img_path(image, ino));
@@ -447,6 +460,7 @@ static struct file *track(const char *path, int fd, int existed, int flags)
         if (!existed) forget_inode(found.st_ino);
         file = calloc(1, sizeof *file);
         file->ino = found.st_ino;
+        file->users = 1;
         file->shrunk_to = -1;
         file->reader = real_open(path, O_RDONLY | O_CLOEXEC);
         file->image = real_open(img_path(image, found.st_ino), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -464,6 +478,7 @@ static struct file *track(const char *path, int fd, int existed, int flags)
         forget_dirty(file);
         file->shrunk_to = 0;
     }
+    file->users++;
     return file;
 }
 
@@ -609,6 +624,7 @@ static void forget_handle(int fd)
     if (!handle_of(fd)) return;
     pthread_mutex_lock(&lock);
     free(handles[fd].path);
+    release(handles[fd].file);
     handles[fd] = (struct handle){ 0 };
     pthread_mutex_unlock(&lock);
 }

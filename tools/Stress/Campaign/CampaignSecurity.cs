@@ -1,0 +1,52 @@
+using TiKvActors.Client;
+using TiKvActors.Host.Certificates;
+using TiKvActors.Host.Playground;
+
+namespace TiKvActors.Stress.Campaign;
+
+/// <summary>
+/// Gives a campaign TLS and access control. This process is an administrator, and the client processes are a user with one keyspace.
+/// </summary>
+internal sealed class CampaignSecurity
+{
+    private const string Administrator = "admin";
+    private const string Tenant = "tenant";
+
+    private readonly PlaygroundTls _playground;
+
+    /// <summary>Creates the certificates in a folder of the directory.</summary>
+    public CampaignSecurity(string directory)
+    {
+        (_playground, Folder) = (new PlaygroundTls(directory), Path.Combine(directory, "certs"));
+        new CertificateFolder(Folder).Issue(Tenant, [], TimeSpan.FromDays(30));
+    }
+
+    public string Folder { get; }
+
+    /// <summary>The settings of every node, as <c>key=value</c>.</summary>
+    public IEnumerable<string> Settings => _playground.Settings;
+
+    public TikvTlsOptions AdministratorTls => TlsOf(Administrator, Folder);
+
+    /// <param name="folder">The value of <see cref="Folder"/>.</param>
+    public static TikvTlsOptions TenantTls(string folder) => TlsOf(Tenant, folder);
+
+    public static async Task EnableAsync(ProcessCluster cluster, CancellationToken cancellation)
+    {
+        await using var client = await cluster.ConnectAsync(new TikvClientOptions(), cancellation);
+        await client.Access.GrantAsync(new UserGrant(Administrator, Privilege.Admin), cancellation);
+        await client.Access.GrantAsync(new UserGrant(Tenant, Privilege.Write, "DEFAULT"), cancellation);
+        await client.Access.SetEnabledAsync(true, cancellation);
+    }
+
+    private static TikvTlsOptions TlsOf(string user, string folder)
+    {
+        var certificates = new CertificateFolder(folder);
+        return new TikvTlsOptions
+        {
+            AuthorityFile = certificates.CertificateFile(CertificateFolder.Authority),
+            CertificateFile = certificates.CertificateFile(user),
+            KeyFile = certificates.KeyFile(user),
+        };
+    }
+}
