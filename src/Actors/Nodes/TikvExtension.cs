@@ -254,12 +254,15 @@ public sealed class TikvExtension : IExtension
             : [NotServing];
 
     /// <summary>
-    /// Returns those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can cure. A node that doesn't serve, or that the cluster
-    /// has not accepted, has none.
+    /// Reserves the stop of this node if the cluster can spare it. Other nodes then count it as stopped, so of two nodes that can't both be
+    /// spared at most one succeeds. If they try at the same time, both may fail. Takes up to 5 s, and must not be called concurrently.
     /// </summary>
-    public async Task<IReadOnlyList<string>> WhyStopShouldWaitAsync() => IsAccepted && ServingNode is { } node
-        ? [.. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false)).SelectMany(s => s.WhyStopShouldWait()).Distinct()]
-        : [];
+    /// <returns>
+    /// Empty if the node should stop now; else those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can cure. A node that
+    /// doesn't serve, or that the cluster has not accepted, has none.
+    /// </returns>
+    public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
+        IsAccepted && ServingNode is { } node ? await ReplicaSurveys.TryReserveStopAsync(node).ConfigureAwait(false) : [];
 
     private NodeState? ServingNode => Node is { } node && (node.Services is not null || !Settings.StoreEnabled) ? node : null;
 

@@ -27,6 +27,7 @@ internal abstract partial class PeerSupervisor
 
     private readonly HashSet<ulong> _handingOver = [];
     private IActorRef _handOverWanted = ActorRefs.Nobody;
+    private bool _isStopReserved;
 
     private bool IsHandingOver => Timers.IsTimerActive(HandOverTimer);
 

@@ -276,7 +276,10 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 ReplicaSurveys.AskStoresAsync(Context.System, _services).PipeTo(Sender);
                 return true;
             case ReplicaSurveyRequest survey:
-                ReplicaSurveys.AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping).PipeTo(Sender);
+                ReplicaSurveys.AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping || _isStopReserved).PipeTo(Sender);
+                return true;
+            case ReplicaSurveys.StopReservation reservation:
+                _isStopReserved = reservation.IsReserved;
                 return true;
             case StoreMessage.ReplicaDamaged damaged:
                 NoteDamage(damaged);

@@ -16,15 +16,37 @@ internal static class ReplicaSurveys
         public static readonly Start Instance = new();
     }
 
+    /// <summary>Tells a supervisor whether to answer surveys as if its node were stopping already.</summary>
+    public sealed record StopReservation(bool IsReserved);
+
     // Each of these waits for the one before it.
     private static readonly TimeSpan _peerTimeout = TimeSpan.FromSeconds(1.5);
     private static readonly TimeSpan _storeTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan _surveyTimeout = TimeSpan.FromSeconds(2.5);
 
     /// <summary>Surveys a node's store and its member of the meta group, as far as it has them.</summary>
-    public static Task<ReplicaSurvey[]> OfAsync(NodeState node) => Task.WhenAll(
-        new[] { node.Services?.Store, node.MetaGroup }.OfType<IActorRef>().Select(async supervisor =>
-            await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false) ?? new ReplicaSurvey(0, [])));
+    public static Task<ReplicaSurvey[]> OfAsync(NodeState node) => Task.WhenAll(SupervisorsOf(node).Select(async supervisor =>
+        await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false) ?? new ReplicaSurvey(0, [])));
+
+    /// <summary>Reserves the stop of a node if the cluster can spare it.</summary>
+    /// <returns>Why the node should wait; empty if its stop is reserved.</returns>
+    public static async Task<IReadOnlyList<string>> TryReserveStopAsync(NodeState node)
+    {
+        // A node that has to wait anyway reserves nothing, because that would keep other nodes waiting, too.
+        if (await WhyWaitAsync().ConfigureAwait(false) is { Count: > 0 } before)
+            return before;
+
+        // Each node reserves before it looks at the others. So of two nodes, at least one sees the other's reservation.
+        Reserve(true);
+        var reasons = await WhyWaitAsync().ConfigureAwait(false);
+        Reserve(reasons.Count == 0);
+        return reasons;
+
+        void Reserve(bool isReserved) => SupervisorsOf(node).ForEach(supervisor => supervisor.Tell(new StopReservation(isReserved)));
+
+        async Task<List<string>> WhyWaitAsync() =>
+            [.. (await OfAsync(node).ConfigureAwait(false)).SelectMany(survey => survey.WhyStopShouldWait()).Distinct()];
+    }
 
     /// <summary>Asks this store, and all others that it knows and can reach.</summary>
     public static async Task<ReplicaSurvey> AskStoresAsync(ActorSystem system, StoreServices services)
@@ -60,6 +82,8 @@ internal static class ReplicaSurveys
             IsStopping = isStopping,
         };
     }
+
+    private static List<IActorRef> SupervisorsOf(NodeState node) => [.. new[] { node.Services?.Store, node.MetaGroup }.OfType<IActorRef>()];
 
     /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
     private static async Task<T?> AskAsync<T>(ICanTell actor, object request, TimeSpan timeout, CancellationToken loss = default)

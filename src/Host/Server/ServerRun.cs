@@ -71,7 +71,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
             return;
         var watch = Stopwatch.StartNew();
         var reported = "";
-        while (!host.Ended.IsCompleted && await Tikv.Get(host.System).WhyStopShouldWaitAsync() is { Count: > 0 } reasons)
+        while (!host.Ended.IsCompleted && await Tikv.Get(host.System).TryReserveStopAsync() is { Count: > 0 } reasons)
         {
             var why = string.Join("; ", reasons);
             if (watch.Elapsed >= options.StopWait)
@@ -82,7 +82,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
 
             if (why != reported)
                 Report($"not safe to stop: {reported = why}");
-            await Task.Delay(_surveyInterval);
+            // The random part separates nodes that were told to stop at the same time.
+            await Task.Delay(_surveyInterval * (0.5 + Random.Shared.NextDouble()));
         }
     }
 
