@@ -11,7 +11,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 150
     outputs:
       version: ${{ steps.version.outputs.version }}
     steps:
@@ -33,8 +33,8 @@ jobs:
             exit 1
           fi
           echo "version=$version" >>"$GITHUB_OUTPUT"
-      - name: Run the default tier
-        run: sudo --preserve-env env "PATH=$PATH" .ci/run
+      - name: Run the full tier
+        run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full
 
   publish:
     needs: test

@@ -35,7 +35,8 @@ resources:
 # The longest time for which a pod that is deleted keeps serving because the cluster can't spare it.
 stopWaitSeconds: 120
 
-# Settings of all nodes, in HOCON. They win over those of the chart. A change restarts the pods one by one.
+# Settings of all nodes, in HOCON. They win over those of the chart, except for tikv.store.labels: use `tkv ctl store label`.
+# A change restarts the pods one by one. Whoever can read the pods can read these settings.
 config: ""
 
 # Further environment variables, such as the credentials for backups to S3.

@@ -21,7 +21,7 @@ public sealed class DeploymentFileTests
         var container = objects["StatefulSet"].At("spec/template/spec/containers/0");
         Assert.Equal(("example.com/tkv:v9", "eu"), (container.Text("image"), container.Named("env", "AWS_REGION").Text("value")));
         Assert.EndsWith(",5@tkv-4.tkv.shop.svc.example.org:2551", objects["ConfigMap"].Text("data/seeds"));
-        Assert.Contains("tikv.allow-plaintext = on", objects["ConfigMap"].Text("data/chart.conf"));
+        Assert.Contains("tikv.allow-plaintext = on", objects["StatefulSet"].Text("spec/template/metadata/annotations/chart.conf"));
     }
 
     [ProgramFact("helm")]
@@ -32,6 +32,7 @@ public sealed class DeploymentFileTests
             ("replicas=3", "set tls.secretName"),
             ("tls.secretName=s,replicas=2", "each member needs a pod"),
             ("tls.secretName=s,pdMembers={1,2,2}", "pdMembers"),
+            ("tls.secretName=s,pdMembers={1}", "three pdMembers"),
             ("tls.secretName=s,replica=5", "replica"),
         ];
         foreach (var (values, error) in cases)

@@ -45,11 +45,17 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         .Parse(await Programs.RunAsync(["helm", "template", "tkv", Chart, "--namespace", Namespace, .. values.Select(v => $"--set={v}")]))
         .ToDictionary(document => document.Text("kind"));
 
-    /// <summary>Installs the chart or changes values. Adds, removes and replaces pods, and waits until the new ones are ready.</summary>
-    public async Task UpgradeAsync(params string[] values)
+    /// <summary>Changes the chart's objects, but no pod yet.</summary>
+    public async Task ChangeValuesAsync(params string[] values)
     {
         _values.AddRange(values);
         _objects = await RenderAsync(_values);
+    }
+
+    /// <summary>Installs the chart or changes values. Adds, removes and replaces pods, and waits until the new ones are ready.</summary>
+    public async Task UpgradeAsync(params string[] values)
+    {
+        await ChangeValuesAsync(values);
         var wanted = Enumerable.Range(0, StatefulSet.Number("spec/replicas")).ToList();
         await Task.WhenAll(_pods.Keys.Except(wanted).Select(DeleteAsync));
         var added = wanted.Except(_pods.Keys).ToList();
@@ -65,24 +71,14 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
 
     /// <summary>Creates a pod at a new address, and waits for its startup probe.</summary>
     /// <param name="freeHost">The host whose address the pod gets; null for the next one.</param>
-    public async Task CreateAsync(int pod, int? freeHost = null)
-    {
-        var (container, host) = (Template.At("spec/containers/0"), Engine.TakeHost(freeHost));
-        var environment = new Dictionary<string, string>();
-        foreach (var variable in container.Items("env"))
-        {
-            environment[variable.Text("name")] =
-                variable["valueFrom"] is { } source ? ValueFrom(source, pod, host) : Expand(variable.Text("value"), environment);
-        }
+    public Task CreateAsync(int pod, int? freeHost = null) => StartAsync(pod, Template, Engine.TakeHost(freeHost));
 
-        var mounts = new Dictionary<string, string>();
-        foreach (var mount in container.Items("volumeMounts"))
-            mounts[mount.Text("mountPath")] = await VolumeAsync(mount.Text("name"), pod);
-        var user = $"{Template.Text("spec/securityContext/runAsUser")}:{Template.Text("spec/securityContext/runAsGroup")}";
-        var memory = long.Parse(container.Text("resources/limits/memory").Replace("Gi", "")) << 30;
-        var arguments = container.Items("args").Select(argument => Expand($"{argument}", environment));
-        _pods[pod] = new Pod(await Engine.StartAsync(new(HostOf(pod), host, user, memory, environment, mounts), arguments), Template);
-        await PassesAsync(pod, "startupProbe");
+    /// <summary>Stops a pod's container and starts it again. The pod keeps its template, but sees the current ConfigMap.</summary>
+    public async Task RestartContainerAsync(int pod)
+    {
+        var (template, host) = (_pods[pod].Template, this[pod].Spec.Host);
+        await DeleteAsync(pod);
+        await StartAsync(pod, template, Engine.TakeHost(host));
     }
 
     public async Task DeleteAsync(int pod)
@@ -126,6 +122,26 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
 
     private string NameOf(int pod) => $"{StatefulSet.Text("metadata/name")}-{pod}";
 
+    private async Task StartAsync(int pod, JsonNode template, int host)
+    {
+        var container = template.At("spec/containers/0");
+        var environment = new Dictionary<string, string>();
+        foreach (var variable in container.Items("env"))
+        {
+            environment[variable.Text("name")] =
+                variable["valueFrom"] is { } source ? ValueFrom(source, pod, host) : Expand(variable.Text("value"), environment);
+        }
+
+        var mounts = new Dictionary<string, string>();
+        foreach (var mount in container.Items("volumeMounts"))
+            mounts[mount.Text("mountPath")] = await VolumeAsync(mount.Text("name"), pod, template);
+        var user = $"{template.Text("spec/securityContext/runAsUser")}:{template.Text("spec/securityContext/runAsGroup")}";
+        var memory = long.Parse(container.Text("resources/limits/memory").Replace("Gi", "")) << 30;
+        var arguments = container.Items("args").Select(argument => Expand($"{argument}", environment));
+        _pods[pod] = new Pod(await Engine.StartAsync(new(HostOf(pod), host, user, memory, environment, mounts), arguments), template);
+        await PassesAsync(pod, "startupProbe");
+    }
+
     private Task PassesAsync(int pod, string probe) => Eventually.TrueAsync(
         async () =>
         {
@@ -151,10 +167,10 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         return _objects["ConfigMap"].At("data");
     }
 
-    private async Task<string> VolumeAsync(string name, int pod)
+    private async Task<string> VolumeAsync(string name, int pod, JsonNode template)
     {
         // Volumes belong to root and to the pod's fsGroup. New files get that group, too.
-        var owner = $"0:{Template.Text("spec/securityContext/fsGroup")}";
+        var owner = $"0:{template.Text("spec/securityContext/fsGroup")}";
         if (StatefulSet.Text("spec/volumeClaimTemplates/0/metadata/name") == name)
         {
             if (!_claims.ContainsKey(pod))
@@ -162,14 +178,18 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
             return _claims[pod];
         }
 
-        var volume = Template.Named("spec/volumes", name);
+        var volume = template.Named("spec/volumes", name);
         if (volume["emptyDir"] is not null)
             return await Engine.NewVolumeAsync(owner, "2777");
         var path = await Engine.NewVolumeAsync(owner, "2755");
-        if (volume["configMap"] is { } map)
+        if (volume["downwardAPI"] is { } fields)
         {
-            foreach (var (file, text) in ConfigMap(map.Text("name")).AsObject())
-                await File.WriteAllTextAsync(Path.Combine(path, file), $"{text}");
+            foreach (var item in fields.Items("items"))
+            {
+                var annotation = item.Text("fieldRef/fieldPath").Split('\'')[1];
+                await File.WriteAllTextAsync(Path.Combine(path, item.Text("path")), template.At("metadata/annotations").Text(annotation));
+            }
+
             return path;
         }
 

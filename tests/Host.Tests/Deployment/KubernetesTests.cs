@@ -35,7 +35,6 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         Assert.Equal(first, (release[0], release[1], release[2]));
         await AllCanBeSparedAsync(release);
         await application.EndAsync();
-        await release.UpgradeAsync("replicas=0");
     }
 
     [ContainerFact("helm")]
@@ -53,6 +52,18 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         Assert.DoesNotContain("TKA174", release[0].Process.Output);
         await AllCanBeSparedAsync(release);
         await application.EndAsync();
+    }
+
+    [ContainerFact("helm")]
+    public async Task Wrong_setting_does_not_reach_pods_that_the_rollout_has_not_replaced()
+    {
+        await using var release = new HelmRelease(print);
+        await release.UpgradeAsync();
+        await release.ChangeValuesAsync("config=tikv.no-such-setting = 1");
+
+        await release.RestartContainerAsync(0);
+
+        await release.ReadyAsync(0);
     }
 
     /// <summary>All pods have the same certificate, so TLS doesn't notice that a name leads to the wrong pod.</summary>
@@ -80,25 +91,30 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     {
         await using var release = new HelmRelease(print);
         await release.UpgradeAsync("stopWaitSeconds=45");
+        Container[] remaining;
         await using (var application = new ApplicationPod(release))
         {
             await application.ProgressAsync();
-            await release.DeleteAsync(2);
-            var needed = release[1];
-            var deletion = release.DeleteAsync(1);
+            await AllCanBeSparedAsync(release);
+
+            // Either pod could be spared, but not both.
+            Container[] pods = [release[0], release[1]];
+            Task[] deletions = [release.DeleteAsync(0), release.DeleteAsync(1)];
+            var first = Array.IndexOf(deletions, await Task.WhenAny(deletions));
+            var (needed, deletion) = (pods[1 - first], deletions[1 - first]);
             await ContainerEngine.PrintsAsync(needed, "waiting: not safe to stop");
             await application.ProgressAsync();
             Assert.False(deletion.IsCompleted);
-            await release.CreateAsync(2);
-            await deletion;
+            await release.CreateAsync(first);
+            await Task.WhenAll(deletions);
+            remaining = [release[first], release[2]];
             Assert.DoesNotContain("--stop-wait is over", needed.Process.Output);
             await application.EndAsync();
         }
 
-        // The whole cluster is deleted, and pod 1 is gone already. The wait is longer than the 30 s that a stop may take otherwise.
-        Container[] last = [release[0], release[2]];
+        // The whole cluster is deleted, and one pod is gone already. The wait is longer than the 30 s that a stop may take otherwise.
         await release.UpgradeAsync("replicas=0");
-        Assert.Contains(last, pod => pod.Process.Output.Contains("--stop-wait is over"));
+        Assert.Contains(remaining, pod => pod.Process.Output.Contains("--stop-wait is over"));
 
         await release.UpgradeAsync("replicas=3");
         Assert.Equal("value", await release.ExecAsync(1, "tkv txn get key00000"));

@@ -7,6 +7,3 @@ metadata:
 data:
   # The seeds are not part of the pods' template, so that a new member id restarts no pod while a member is missing.
   seeds: {{ include "tikvactors.seeds" . | quote }}
-  chart.conf: |
-    {{- include "tikvactors.settings" . | nindent 4 }}
-  values.conf: {{ .Values.config | quote }}

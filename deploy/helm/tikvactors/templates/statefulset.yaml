@@ -1,6 +1,9 @@
 {{- if and .Values.replicas (lt (int .Values.replicas) (len .Values.pdMembers)) }}
 {{- fail "replicas is less than the number of pdMembers: each member needs a pod" }}
 {{- end }}
+{{- if and (ge (int .Values.replicas) 3) (lt (len .Values.pdMembers) 3) }}
+{{- fail "three or more pods need at least three pdMembers: with fewer, the data would have fewer than three copies" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,7 +23,9 @@ spec:
       labels:
         {{- include "tikvactors.labels" . | nindent 8 }}
       annotations:
-        checksum/config: {{ print (include "tikvactors.settings" .) .Values.config | sha256sum | quote }}
+        # A pod keeps the settings with which it was created. In a ConfigMap, a wrong setting would reach all pods at once.
+        chart.conf: {{ include "tikvactors.settings" . | quote }}
+        values.conf: {{ .Values.config | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -159,8 +164,14 @@ spec:
         - name: tmp
           emptyDir: {}
         - name: config
-          configMap:
-            name: {{ .Release.Name }}
+          downwardAPI:
+            items:
+              - path: chart.conf
+                fieldRef:
+                  fieldPath: metadata.annotations['chart.conf']
+              - path: values.conf
+                fieldRef:
+                  fieldPath: metadata.annotations['values.conf']
         {{- with .Values.tls.secretName }}
         - name: tls
           secret:
