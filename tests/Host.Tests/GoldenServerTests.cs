@@ -46,7 +46,6 @@ public class GoldenServerTests(ITestOutputHelper print)
         Assert.Equal("new", await cluster.RunAsync("raw", "get", "a"));
     }
 
-    /// <summary>golden/466d7af2/README.md says how the directories were written.</summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Cluster_of_the_last_build_without_cluster_versions_starts_after_a_full_stop()
@@ -55,22 +54,43 @@ public class GoldenServerTests(ITestOutputHelper print)
         Copy(Golden("466d7af2"), root.Path);
         await using var cluster = new ServerCluster(3, print) { Root = root.Path };
         await cluster.StartAsync(0, 1, 2);
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
+        await HasTheKeysAsync(cluster, tikv);
+        await Eventually.TrueAsync(
+            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: ClusterVersions.Newest } versions
+                && versions.Nodes.Count(node => !node.IsSilent) == 3,
+            "all nodes have reported their version");
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Cluster_of_release_1_0_0_keeps_its_keys_grants_limits_and_hold()
+    {
+        using var root = new TemporaryDirectory();
+        Copy(Golden("1.0.0"), root.Path);
+        await using var cluster = new ServerCluster(3, print) { Root = root.Path };
+        await cluster.StartAsync(0, 1, 2);
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
+        await HasTheKeysAsync(cluster, tikv);
+        Assert.Contains("shop-app write shop", await cluster.RunAsync("ctl", "user", "list"));
+        Assert.Matches("shop +1000 +10 GiB", await cluster.RunAsync("ctl", "keyspace", "limit"));
+        await Eventually.TrueAsync(
+            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: 1, IsHeld: true }, "the version is still held");
+    }
+
+    /// <summary>Checks what the commands of golden/README.md have written, and that the cluster takes new writes.</summary>
+    private static async Task HasTheKeysAsync(ServerCluster cluster, TikvClient tikv)
+    {
         Assert.Equal("a\tfirst\nlasting\tdecades\nz\tsecond", await cluster.RunAsync("raw", "scan"));
         Assert.Equal("ada\t70\nzoe\t130", await cluster.RunAsync("txn", "scan"));
         Assert.Equal("pear", await cluster.RunAsync("raw", "get", "cart", "--keyspace", "shop"));
         Assert.Equal("paid", await cluster.RunAsync("txn", "get", "order", "--keyspace", "shop"));
-
-        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         Assert.InRange((await tikv.Raw.GetTtlAsync("lasting"))!.Value.Remaining!.Value, TimeSpan.FromDays(365), TimeSpan.MaxValue);
         Assert.Contains(await tikv.Admin.ListRegionsAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
         await cluster.RunAsync("raw", "put", "a", "new");
         await cluster.RunAsync("txn", "put", "zoe", "new");
         Assert.Equal(("new", "new"), (await cluster.RunAsync("raw", "get", "a"), await cluster.RunAsync("txn", "get", "zoe")));
         await cluster.RunAsync("ctl", "region", "verify");
-        await Eventually.TrueAsync(
-            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: ClusterVersions.Newest } versions
-                && versions.Nodes.Count(node => !node.IsSilent) == 3,
-            "all nodes have reported their version");
     }
 
     private async Task WriteAsync()
