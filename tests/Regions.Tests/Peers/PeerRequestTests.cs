@@ -23,7 +23,7 @@ public sealed class PeerRequestTests
     }
 
     /// <summary>
-    /// Each request fails all checks from a certain one on, so its error shows which check comes first. See wire/tikv-wire.md, section 4.
+    /// Each request fails all checks from a certain one on, so its error shows which check comes first.
     /// </summary>
     [Fact]
     public void Request_checks_run_in_the_order_of_TiKV()
