@@ -276,7 +276,12 @@ internal sealed class TikvHost : IAsyncDisposable
             return await restart.ConfigureAwait(false);
         tikv.HandsOver = _handsOver;
         await system.Terminate().ConfigureAwait(false);
-        return first is Task<string> verdict ? throw new StorageException(await verdict.ConfigureAwait(false)) : null;
+        if (first is Task<string> verdict)
+            throw new StorageException(await verdict.ConfigureAwait(false));
+        // A supervisor restarts a node only if it has failed.
+        return first != stop && CoordinatedShutdown.Get(system).ShutdownReason is { ExitCode: not 0 } reason
+            ? throw new IOException($"Akka has terminated the actor system ({reason.GetType().Name}). The log says why")
+            : null;
     }
 
     private static Task<T> Never<T>() => new TaskCompletionSource<T>().Task;

@@ -1,13 +1,15 @@
 using System.Diagnostics;
 using System.Net;
+using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using TiKvActors.Tests.Shared;
+using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests a cluster and its commands over TLS, with the settings that docs/operating/operations.md shows.</summary>
-public sealed class TlsTests : IDisposable
+public sealed class TlsTests(ITestOutputHelper print) : IDisposable
 {
     private const string DocumentedDirectory = "/etc/tikvactors";
 
@@ -46,6 +48,40 @@ public sealed class TlsTests : IDisposable
         await Assert.ThrowsAsync<ActorNotFoundException>(
             () => plaintext.IdentifyAsync(playground.ActorAddress, "/user/tikv", TimeSpan.FromSeconds(3)));
         Assert.Equal(0, await playground.TerminateAsync());
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Failed_handshakes_with_one_node_do_not_stop_the_others()
+    {
+        await using var cluster = new ServerCluster(3, print) { Settings = $"--config \"{Settings()}\"" };
+        WritePem(_authority, "client");
+        WritePem(_authority, "wrong", "db.example.com");
+        await cluster.StartAsync(0, 1, 2);
+        await cluster[2].KillAsync();
+
+        using (var closer = new TcpListener(IPEndPoint.Parse(cluster.AddressOf(2))))
+        {
+            closer.Start();
+            for (var attempt = 0; attempt < 6; attempt++)
+                (await closer.AcceptSocketAsync().WaitAsync(TimeSpan.FromSeconds(60))).Dispose();
+        }
+
+        await OthersServeAsync();
+        var wrong = cluster.Launch(
+            2, $"--set tikv.tls.certificate-file={_directory.File("wrong.pem")} --set tikv.tls.key-file={_directory.File("wrong.key")}");
+        await Says(wrong, "the node's certificate is not for its host 127.0.0.1");
+        await Says(cluster[0], "is for another host");
+        await OthersServeAsync();
+
+        await wrong.KillAsync();
+        await cluster.StartAsync(2);
+
+        async Task OthersServeAsync()
+        {
+            Assert.Equal((0, ""), await RunAsync($"raw put hello world --endpoint {cluster.Endpoints} {TlsArguments("client")}"));
+            Assert.DoesNotContain("CoordinatedShutdown", cluster[0].Output + cluster[1].Output, StringComparison.Ordinal);
+        }
     }
 
     /// <summary>Checks that <c>tkv console</c> lends its certificate to one browser, and to nobody else.</summary>
@@ -140,9 +176,9 @@ public sealed class TlsTests : IDisposable
         return file;
     }
 
-    private void WritePem(CertificateAuthority authority, string name)
+    private void WritePem(CertificateAuthority authority, string name, string host = "127.0.0.1")
     {
-        var certificate = authority.Certificate(name, ["127.0.0.1"]);
+        var certificate = authority.Certificate(name, [host]);
         File.WriteAllText(_directory.File(name + ".pem"), certificate.ExportCertificatePem());
         File.WriteAllText(_directory.File(name + ".key"), certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
     }

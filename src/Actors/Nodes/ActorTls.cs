@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Event;
 using Akka.Remote.Transport.DotNetty;
@@ -11,6 +12,7 @@ namespace TiKvActors.Actors.Nodes;
 public static class ActorTls
 {
     private const string ForServers = "1.3.6.1.5.5.7.3.1";
+    private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
     /// <summary>
     /// Creates the TLS setup of an actor system. Both ends of a connection need a certificate of the authority that is valid for servers
@@ -35,6 +37,21 @@ public static class ActorTls
                 log.CertificateRefused(peer, why);
             return why is null;
         }
+    }
+
+    /// <summary>Returns why other nodes will refuse the certificate of this node, if it shows that itself; else null.</summary>
+    internal static string? FindOwnProblem(ActorSystem system)
+    {
+        if (system.Settings.Setup.Get<DotNettySslSetup>() is not { HasValue: true, Value.Certificate: { } own })
+            return null;
+        var host = ((ExtendedActorSystem)system).Provider.DefaultAddress.Host;
+        var usages = own.Extensions.OfType<X509EnhancedKeyUsageExtension>().SingleOrDefault()?.EnhancedKeyUsages.Cast<Oid>();
+        var problem = usages is not null && !usages.Select(usage => usage.Value).ToHashSet().IsSupersetOf([ForServers, ForClients])
+            ? "is not valid for both servers and clients"
+            : host is not null && !own.MatchesHostname(host.Trim('[', ']')) ? $"is not for its host {host}"
+            : null;
+        return problem is null
+            ? null : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls, then restart the node";
     }
 
     /// <summary>Checks whether the actor protocol accepts a certificate.</summary>

@@ -12,12 +12,18 @@ namespace TiKvActors.Actors.Nodes;
 /// <summary>
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another thread. So this one
-/// reaches the listening channel by reflection, and checks each connection before the next is accepted.
+/// reaches the listening channel by reflection, and checks each connection before the next is accepted. As the only adapter that
+/// gets the transport itself, it also installs <see cref="OutgoingHandshakes"/>.
 /// </summary>
 public sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
     /// <exception cref="ConfigurationException">The transport is not Akka.Remote's TCP transport itself.</exception>
-    public Transport Create(Transport wrappedTransport, ExtendedActorSystem system) => new LimitedTransport(wrappedTransport);
+    public Transport Create(Transport wrappedTransport, ExtendedActorSystem system)
+    {
+        var limited = new LimitedTransport(wrappedTransport);
+        OutgoingHandshakes.ContainFailures(wrappedTransport);
+        return limited;
+    }
 
     private static FieldInfo FieldOf(Type type, string name) => type.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
         ?? throw new ConfigurationException(

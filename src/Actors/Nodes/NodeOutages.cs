@@ -38,8 +38,8 @@ public static class NodeOutages
     {
         if (!FileDescriptors.HasRoomFor(ConnectionKind.Client))
             yield return $"the node refuses new connections of clients, because file descriptors are short (limit {FileDescriptors.Limit})";
-        if (node.CertificateWarning is { } expiry)
-            yield return expiry;
+        if (node.CertificateWarning is { } problem)
+            yield return problem;
         foreach (var warning in node.AccessWarnings)
             yield return warning;
     }

@@ -201,8 +201,8 @@ public sealed class TikvExtension : IExtension
     /// <summary>PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.</summary>
     public long? PdTime => Node?.PdTime.Milliseconds;
 
-    /// <summary>Warns of the expiry of the node's certificate; null if that is far away, or the node has none.</summary>
-    public string? CertificateWarning => CertificateExpiry.OfNode(_system);
+    /// <summary>Warns if the node's certificate expires soon, or other nodes refuse it; else null.</summary>
+    public string? CertificateWarning => ActorTls.FindOwnProblem(_system) ?? CertificateExpiry.OfNode(_system);
 
     /// <summary>What is wrong with the node's access control or its audit log, each with its remedy. The layer above sets it.</summary>
     public IReadOnlyList<string> AccessWarnings { get; set; } = [];
@@ -285,7 +285,8 @@ public sealed class TikvExtension : IExtension
     {
         AkkaMetrics.Publish(metrics, system, Root);
         GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
-        metrics.Gauge("tikv.certificate.expiring", "1 if the node's certificate expires soon", () => CertificateWarning is null ? 0 : 1);
+        metrics.Gauge(
+            "tikv.certificate.expiring", "1 if the node's certificate expires soon", () => CertificateExpiry.OfNode(system) is null ? 0 : 1);
         if (!KeepsData)
             return;
         StoreMetrics.Publish(metrics, () => Node, Counters, Disk);
