@@ -30,7 +30,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     /// <param name="CheckedAt">When PD was asked for <paramref name="Regions"/>, as a timestamp of the clock.</param>
     private sealed record PdAnswer(
         GetClusterIdentityResponse Identity, GetStoreStatusResponse Status, CheckRegionsResponse Regions, long CheckedAt,
-        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports, ListFeedsResponse Feeds);
+        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports, ListFeedsResponse Feeds, GetAccessResponse Access);
 
     /// <summary>Returns what has answered within 1.5 s. The report says what is missing.</summary>
     public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
@@ -66,6 +66,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             (report.Identity, report.Replication, report.Regions) = (pd.Identity, pd.Status.Replication, pd.Regions.Clone());
             report.Regions.VoterSets.Clear();
             (report.BackupSchedules, report.Imports, report.Feeds) = (pd.Schedules, pd.Imports, pd.Feeds);
+            report.Limits = new() { Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } }, Sizes = { pd.Access.Sizes } };
             report.Stores.AddRange(WithoutTombstones(pd));
         }
 
@@ -130,11 +131,12 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var askingSchedules = AskAsync<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest(), clusterId);
         var askingImports = AskAsync<ListImportsResponse>(new ListImportsRequest(), clusterId);
         var askingFeeds = AskAsync<ListFeedsResponse>(new ListFeedsRequest(), clusterId);
+        var askingAccess = AskAsync<GetAccessResponse>(new GetAccessRequest(), clusterId);
         var regions = recent?.Regions
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId).ConfigureAwait(false);
         var status = await askingStatus.ConfigureAwait(false);
         var (schedules, imports) = (await askingSchedules.ConfigureAwait(false), await askingImports.ConfigureAwait(false));
-        var feeds = await askingFeeds.ConfigureAwait(false);
+        var (feeds, access) = (await askingFeeds.ConfigureAwait(false), await askingAccess.ConfigureAwait(false));
         if (status is not { Header.Error: null })
             return Failed(status);
         if (regions is not { Header.Error: null })
@@ -145,7 +147,9 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             return Failed(imports);
         if (feeds is not { Header.Error: null })
             return Failed(feeds);
-        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began, schedules, imports, feeds), "");
+        if (access is not { Header.Error: null })
+            return Failed(access);
+        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began, schedules, imports, feeds, access), "");
 
         Task<T?> AskAsync<T>(IPdRequest request, ulong clusterId)
             where T : class

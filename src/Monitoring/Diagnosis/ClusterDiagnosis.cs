@@ -19,6 +19,7 @@ internal static class ClusterDiagnosis
             .. RegionChecks.Run(report, outage),
             .. RedundancyChecks.Run(report, layout, outage),
             .. ResourceChecks.Run([.. answered.Where(n => !outage.Explains(n))]),
+            .. KeyspaceChecks.Run(report),
             AgreementChecks.Clocks(answered),
             AgreementChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
             .. AgreementChecks.Settings(answered),

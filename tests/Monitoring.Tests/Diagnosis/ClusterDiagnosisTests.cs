@@ -232,6 +232,18 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Keyspace_near_its_size_limit_is_named()
+    {
+        KeyspaceLimit[] limits = [new() { Keyspace = "blog", KeyspaceId = 1, MaxBytes = 1000 }, new() { KeyspaceId = 2 }];
+        _report.Limits = new GetAccessResponse { Policy = new AccessPolicy { Limits = { limits } }, Sizes = { [1] = 899, [2] = 5000 } };
+        Assert.Empty(Diagnose());
+        _report.Limits.Sizes[1] = 900;
+        Assert.Contains("blog has used nine tenths", Single(Severity.Warning, "disks").Problem, StringComparison.Ordinal);
+        _report.Limits.Sizes[1] = 1000;
+        Assert.Contains("refuses writes", Single(Severity.Warning, "disks").Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Nodes_that_hold_an_upgrade_back_are_named()
     {
         _report.Cluster.Versions = new ClusterVersionStatus
