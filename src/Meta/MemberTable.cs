@@ -145,7 +145,8 @@ internal static class MemberTable
         {
             return new MemberAdmission(
                 null,
-                $"the meta group {Show(table)} has no member {id} yet. Add it: AdminApi.AddMemberAsync({id}, \"{address}\")",
+                $"the meta group {Show(table)} has no member {id} yet. Add it: AdminApi.AddMemberAsync({id}, \"{address}\"). "
+                    + $"If it takes the place of a dead member, instead: AdminApi.ReplaceMemberAsync(OLD-ID, {id}, \"{address}\")",
                 table);
         }
 

@@ -26,6 +26,7 @@ public class LibraryMessageTests
         Assert.DoesNotContain(Find(@"\bGetLogger\("), call => call.Path.Split(Path.DirectorySeparatorChar)[1] == "Actors");
 
     [Theory]
+    [InlineData("AdminApi.ReplaceMemberAsync(OLD-ID, 4, \"host-4:1\")", "./tkv ctl member replace OLD-ID 4 host-4:1")]
     [InlineData("AdminApi.AddMemberAsync(4, \"host-4:1\")", "./tkv ctl member add 4 host-4:1")]
     [InlineData("AdminApi.AddMemberAsync(ID, HOST:PORT)", "./tkv ctl member add ID HOST:PORT")]
     [InlineData("AdminApi.RemoveMemberAsync(7)", "./tkv ctl member remove 7")]

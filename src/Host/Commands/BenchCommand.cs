@@ -65,7 +65,7 @@ internal static partial class BenchCommand
         {
             foreach (var option in new Option[] { _clients, _rate, _seconds, _warmup, _histogram })
                 load.Add(option);
-            _common.AddTo(load);
+            _common.AddWithKeyspaceTo(load);
         }
 
         foreach (var load in new[] { put, get, txn, scan })

@@ -29,7 +29,7 @@ internal sealed class ManagementServer : IAsyncDisposable
 
     private ManagementServer(WebApplication web) => _web = web;
 
-    /// <param name="reword">Replaces the calls that the cluster's messages recommend by commands, for the console.</param>
+    /// <param name="reword">Replaces the calls that the cluster's messages recommend by commands.</param>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>
     public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings, Func<string, string>? reword = null)
@@ -42,11 +42,12 @@ internal sealed class ManagementServer : IAsyncDisposable
         var web = builder.Build();
         Guard(web, host, settings);
         web.Use(new PageGuard(host.Access).CheckAsync);
-        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword ?? (message => message)));
+        reword ??= message => message;
+        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword));
         web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         web.Use(ExplainWrongMethodAsync);
         web.Use(RefuseUnknownInputAsync);
-        Map(web, host, settings);
+        Map(web, host, settings, reword);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
     }
@@ -92,12 +93,12 @@ internal sealed class ManagementServer : IAsyncDisposable
         return Results.Text(reason + "\n", statusCode: StatusCodes.Status400BadRequest).ExecuteAsync(http);
     }
 
-    private static void Map(WebApplication web, TikvHost host, ManagementSettings settings)
+    private static void Map(WebApplication web, TikvHost host, ManagementSettings settings, Func<string, string> reword)
     {
         // These pages ignore parameters, because some load balancers and scrapers add their own.
         string[] getOrHead = [HttpMethods.Get, HttpMethods.Head];
         web.MapMethods("/alive", getOrHead, () => Results.Text("alive\n"));
-        web.MapMethods("/ready", getOrHead, () => ReadyAsync(host));
+        web.MapMethods("/ready", getOrHead, () => ReadyAsync(host, reword));
         MetricsPage.Map(web);
 
         var strict = web.MapGroup("").WithMetadata(new KnownParameters());
@@ -110,7 +111,7 @@ internal sealed class ManagementServer : IAsyncDisposable
             .WithMetadata(new KnownParameters("operation"));
     }
 
-    private static async Task<IResult> ReadyAsync(TikvHost host)
+    private static async Task<IResult> ReadyAsync(TikvHost host, Func<string, string> reword)
     {
         var now = await NodeReadiness.OfAsync(host);
         var text = JsonSerializer.Serialize(new
@@ -120,8 +121,8 @@ internal sealed class ManagementServer : IAsyncDisposable
             memberUp = now.MemberUp,
             pdKnown = now.PdKnown,
             accepted = now.Accepted,
-            missing = now.Missing,
-            warnings = now.Warnings,
+            missing = reword(now.Missing),
+            warnings = now.Warnings.Select(reword),
         });
         return Results.Text(text + "\n", Json, statusCode: now.IsReady ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
     }

@@ -12,7 +12,7 @@ internal static class CommandHints
     [
         (@"AdminApi\.AddMemberAsync\((\w+), ""?([^"")]+)""?\)", "./tkv ctl member add $1 $2"),
         (@"AdminApi\.RemoveMemberAsync\((\d+)\)", "./tkv ctl member remove $1"),
-        (@"AdminApi\.ReplaceMemberAsync\((\d+), NEW-ID, HOST:PORT\)", "./tkv ctl member replace $1 NEW-ID HOST:PORT"),
+        (@"AdminApi\.ReplaceMemberAsync\(([\w-]+), ([\w-]+), ""?([^"")]+)""?\)", "./tkv ctl member replace $1 $2 $3"),
         (@"AdminApi\.ListStoreStatusAsync\(\)", "./tkv ctl store list"),
         (@"AdminApi\.RemoveStoreAsync\((\d+), physicallyDestroyed: true\)", "./tkv ctl store remove $1 --force"),
         (@"(with|without) physicallyDestroyed", "$1 --force"),
@@ -30,6 +30,7 @@ internal static class CommandHints
         (@"BackupScheduleApi\.RunAsync\(""([^""]+)""\)", "./tkv backup schedule run $1"),
         (@"BackupScheduleApi\.ResumeAsync\(""([^""]+)""\)", "./tkv backup schedule resume $1"),
         (@"AccessApi\.GrantAsync\(""([^""]+)"", Admin\)", "./tkv ctl user grant $1 admin"),
+        (@"AccessApi\.SetLimitsAsync\(""([^""]+)"", maxBytes: SIZE\)", "./tkv ctl keyspace limit $1 --size SIZE"),
         (@"FeedApi\.CreateAsync\(FEED\)", "./tkv backup log start s3://BUCKET/PREFIX"),
         (@"FeedApi\.ResumeAsync\(""([^""]+)""\)", "./tkv ctl feed resume $1"),
         ("Begin again with the current values", "Begin again with --current, and without --from"),

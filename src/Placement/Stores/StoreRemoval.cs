@@ -133,7 +133,8 @@ internal sealed class StoreRemoval(
         if (isAlive && isDestroyed)
         {
             return $"store {store.Id} is alive: its last heartbeat came {stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "
-                + "Stop it first, or remove it without physicallyDestroyed, so that its regions move to other stores";
+                + "If it has just died, wait until it is disconnected. Else stop it first, or remove it without physicallyDestroyed, "
+                + "so that its regions move to other stores";
         }
 
         if (isAlive && cluster.IsBootstrapped && others < replicas.Current)
