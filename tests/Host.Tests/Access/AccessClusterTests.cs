@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
+using TiKvActors.Host.Tests.Examples;
 
 namespace TiKvActors.Host.Tests.Access;
 
@@ -9,24 +10,30 @@ namespace TiKvActors.Host.Tests.Access;
 public sealed class AccessClusterTests
 {
     [Fact]
-    public async Task Documented_commands_separate_two_tenants()
+    public async Task Documented_commands_separate_and_limit_two_tenants_and_are_audited()
     {
-        using var data = new TemporaryDirectory();
-        await using var playground = await PlaygroundProcess.StartAsync($"--tls --data {data.Path}", PlaygroundProcess.FreePortOffset());
+        var page = Page.Read("docs/operating/access.md");
+        var (tenants, offset) = (page.Section("Two tenants"), PlaygroundProcess.FreePortOffset());
+        using var shell = new Shell();
+        await using var playground = shell.Start($"{tenants.Span("playground")} --port-offset {offset}");
+        await playground.ReadyAsync();
         await Eventually.TrueAsync(() => playground.Output.Contains("export "), () => playground.Output);
-        var environment = playground.Output.Split("export ")[1].Split('\n')[0].Split(' ').Select(variable => variable.Split('='))
-            .ToDictionary(parts => parts[0], parts => parts[1].Trim('\''));
-        environment["TKV_ENDPOINT"] = playground.Endpoint;
-        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs", "operating", "access.md"));
-        var commands = page.Split("\n## ")[1].Split('\n').Where(line => line.StartsWith("    ./tkv ", StringComparison.Ordinal)).ToList();
+        var export = playground.Output.Split("export ")[1].Split('\n')[0];
+        await shell.RunAsync($"export {export}", $"export TKV_ENDPOINT=127.0.0.1:{2379 + offset}");
 
-        foreach (var line in commands)
-        {
-            await using var command = new TkvProcess(line["    ./tkv ".Length..].Replace("data/", $"{data.Path}/"), environment);
-            Assert.True(await command.ExitAsync() == (line == commands[^1] ? 1 : 0), $"{line}: {command.Output}");
-            if (line == commands[^1])
-                Assert.Contains(page.Split("fails with `")[1].Split('`')[0], command.Output);
-        }
+        await shell.RunAsync(tenants.Lines[..^1]);
+        Assert.Contains(tenants.Span("permission denied"), await shell.RunAsync(1, tenants.Lines[^1]));
+
+        var limits = page.Section("Limits").Lines;
+        await shell.RunAsync(limits[..^1]);
+        Assert.Matches(@"blog\s+1,?000\b.*unlimited", await shell.RunAsync(limits[^1]));
+
+        var shown = WithoutDigits(page.Section("The audit log").Blocks.Single().Code);
+        Assert.Contains(shown, Directory.GetDirectories(shell.FileOf("data")).Select(node => Path.Combine(node, "audit", "changes.jsonl"))
+            .Where(File.Exists).SelectMany(File.ReadAllLines).Select(WithoutDigits));
+
+        // The time, the address and the cluster's id differ only in their digits.
+        static string WithoutDigits(string line) => string.Concat(line.Trim().Where(c => !char.IsAsciiDigit(c)));
     }
 
     [Fact]
