@@ -50,17 +50,6 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         }
     }
 
-    [Theory]
-    [InlineData("docs/start/applications.md")]
-    [InlineData("src/ActorProtocol/README.md")]
-    public void Page_shows_the_example_that_is_compiled(string page)
-    {
-        var source = File.ReadAllText(Path.Combine(Repository.Root, "tests", "Host.Tests", "ActorClientExample.cs"));
-        var example = source.Split("// begin")[1].Split("// end")[0].Replace("\n        ", "\n")
-            .Replace("(node)", "(\"127.0.0.1:2551\")").Replace("console.", "Console.");
-        Assert.Contains($"```csharp{example}```", File.ReadAllText(Path.Combine(Repository.Root, page)), StringComparison.Ordinal);
-    }
-
     [Fact]
     public void Configuration_only_adds_a_serializer_for_the_classes_of_the_protocol()
     {

@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>The example of docs/start/getting-started.md. ReadmeTests runs it, and compares the marked text with the page.</summary>
+/// <summary>The example of docs/start/getting-started.md. ReadmeTests runs it.</summary>
 internal static class ReadmeExample
 {
     public static async Task RunAsync(string endpoint, TextWriter console)

@@ -6,32 +6,10 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Compiles and runs the code that the README and the pages that it links to show.</summary>
+/// <summary>Runs the code of the README and of the pages that it links to. CodeBlockTests compares it with them.</summary>
 [Collection(nameof(SharedPlayground))]
 public class ReadmeTests(SharedPlayground cluster)
 {
-    [Theory]
-    [InlineData("docs/start/getting-started.md", "ReadmeExample.cs", "using TiKvActors.Client;\n\n")]
-    [InlineData("docs/start/dotnet.md", "TutorialExample.cs", "")]
-    [InlineData("README.md", "ReadmeTransaction.cs", "")]
-    [InlineData("README.md", "../Plugins.Tests/ReadmeTests.cs", "")]
-    [InlineData("docs/concepts/transactions.md", "ReadmeActor.cs", "")]
-    [InlineData("docs/start/watch.md", "Watches/WatchExamples.cs", "")]
-    public void Page_shows_the_example_that_is_compiled(string page, string file, string before)
-    {
-        var source = File.ReadAllLines(Path.Combine(Repository.Root, "tests", "Host.Tests", file));
-        var shown = File.ReadAllText(Path.Combine(Repository.Root, page));
-        var begins = Enumerable.Range(0, source.Length).Where(i => source[i].Trim() == "// begin").ToList();
-        Assert.NotEmpty(begins);
-        foreach (var begin in begins)
-        {
-            var indent = source[begin].IndexOf('/', StringComparison.Ordinal);
-            var compiled = source.Skip(begin + 1).TakeWhile(l => l.Trim() != "// end").Select(
-                l => l[Math.Min(indent, l.Length)..].Replace("(endpoint)", "(\"127.0.0.1:2379\")").Replace("console.", "Console."));
-            Assert.Contains($"```csharp\n{before}{string.Join('\n', compiled)}\n```", shown);
-        }
-    }
-
     [Fact]
     public async Task Keyspace_is_opened_by_its_name_and_by_its_id()
     {
@@ -50,7 +28,10 @@ public class ReadmeTests(SharedPlayground cluster)
     public async Task Examples_of_the_tutorial_run()
     {
         var console = new StringWriter { NewLine = "\n" };
-        await using var client = new TikvClient(cluster.Endpoint);
+        var endpoint = cluster.Endpoint;
+        // begin
+        await using var client = new TikvClient(endpoint);
+        // end
         await TutorialExample.RunAsync(client, console);
         Assert.Equal("product:fig costs 90\nproduct:pear costs 40\norder 1 of 1\n", console.ToString());
     }

@@ -57,7 +57,12 @@ public sealed class CacheTests(SharedCluster shared)
     {
         var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
         builder.Logging.ClearProviders();
-        builder.Services.AddTikvClient(shared.Cluster.ConnectionString).AddTikvCache().AddSession().AddHybridCache();
+        var endpoint = shared.Cluster.ConnectionString;
+        // begin
+        builder.Services.AddTikvClient(endpoint).AddTikvCache(cache => cache.KeyPrefix = "shop-cache/");
+        builder.Services.AddSession();
+        builder.Services.AddHybridCache();
+        // end
         var app = builder.Build();
         app.UseSession();
         app.MapGet("/", (HttpContext http) =>

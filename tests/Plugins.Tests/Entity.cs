@@ -4,7 +4,8 @@ using Akka.Persistence;
 namespace TiKvActors.Plugins.Tests;
 
 /// <summary>One incarnation of a persistent actor that does what the test says.</summary>
-internal sealed class Entity(ActorSystem system, string id, string plugin)
+/// <param name="plugin">Null for the default plugins.</param>
+internal sealed class Entity(ActorSystem system, string id, string? plugin)
 {
     private readonly IActorRef _actor = system.ActorOf(Props.Create(() => new Puppet(id, plugin)));
 
@@ -37,10 +38,11 @@ internal sealed class Entity(ActorSystem system, string id, string plugin)
 
     private sealed class Puppet : ReceivePersistentActor
     {
-        public Puppet(string id, string plugin)
+        public Puppet(string id, string? plugin)
         {
             PersistenceId = id;
-            (JournalPluginId, SnapshotPluginId) = ($"akka.persistence.journal.{plugin}", $"akka.persistence.snapshot-store.{plugin}");
+            if (plugin is not null)
+                (JournalPluginId, SnapshotPluginId) = ($"akka.persistence.journal.{plugin}", $"akka.persistence.snapshot-store.{plugin}");
             Recover<RecoveryCompleted>(_ => { });
             RecoverAny(message => Recovered.Add(message is SnapshotOffer offer ? offer.Snapshot : message));
             Command<Action<Puppet>>(command =>

@@ -12,7 +12,7 @@ using TiKvActors.Persistence;
 
 namespace TiKvActors.Plugins.Tests;
 
-/// <summary>Runs the README's examples. The class of this name in Host.Tests compares the marked text with the page.</summary>
+/// <summary>Runs the README's examples. CodeBlockTests in Host.Tests compares the marked text with the page.</summary>
 [Collection(nameof(SharedCluster))]
 public sealed class ReadmeTests(SharedCluster shared)
 {

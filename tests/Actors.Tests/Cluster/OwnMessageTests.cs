@@ -13,14 +13,21 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// <summary>Messages of an application that embeds nodes, as described in docs/start/applications.md.</summary>
 public sealed class OwnMessageTests
 {
+    private const string Documented = """
+        // begin
+        akka.actor {
+          serializers.carts = "Shop.CartSerializer, Shop"
+          # Name the classes themselves, not an interface or a base class.
+          serialization-bindings { "Shop.AddItem, Shop" = carts }
+        }
+        // end
+        """;
+
     private static readonly Config _remote = ConfigurationFactory.ParseString($$"""
+        {{Documented.Replace("Shop.", $"{typeof(OwnMessageTests).FullName}+").Replace(", Shop", ", Actors.Tests")}}
         akka {
           loglevel = ERROR
-          actor {
-            provider = remote
-            serializers.carts = "{{typeof(CartSerializer).AssemblyQualifiedName}}"
-            serialization-bindings { "{{typeof(AddItem).AssemblyQualifiedName}}" = carts }
-          }
+          actor.provider = remote
           remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
         }
         """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference));
@@ -59,9 +66,10 @@ public sealed class OwnMessageTests
         }
     }
 
-    internal sealed record AddItem(string Name, int Count);
+    // begin
+    public sealed record AddItem(string Name, int Count);
 
-    internal sealed class CartSerializer(ExtendedActorSystem system) : SerializerWithStringManifest(system)
+    public sealed class CartSerializer(ExtendedActorSystem system) : SerializerWithStringManifest(system)
     {
         public override int Identifier => 2000;
 
@@ -75,6 +83,7 @@ public sealed class OwnMessageTests
                 ? JsonSerializer.Deserialize<AddItem>(bytes)!
                 : throw new SerializationException($"unknown manifest {manifest}");
     }
+    // end
 
     private sealed class Echo : ReceiveActor
     {

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Actors.Tests.Sharding;
 
-// The example of docs/start/applications.md; ShardingTests runs it, and compares the text between the markers.
+// The example of docs/start/applications.md; ShardingTests runs it.
 // begin
 /// <summary>A shopping cart per customer, on the node that leads the customer's keys. For every node, in its akka.extensions.</summary>
 public sealed class Carts : ExtensionIdProvider<Carts.Entities>

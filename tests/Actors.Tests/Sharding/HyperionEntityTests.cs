@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
@@ -48,18 +47,6 @@ public sealed class HyperionEntityTests
         Task<CartState> AddAsync(IActorRef region, string name, int count) => region.Ask<CartState>(
             replyTo => new ShardingEnvelope(cart, new AddItem(name, count, replyTo)), TimeSpan.FromSeconds(60), CancellationToken.None);
     }
-
-    [Fact]
-    public void Example_in_the_documentation_is_the_tested_code()
-    {
-        var docs = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "../../../docs/start/applications.md"));
-        var examples = File.ReadAllText(Here()).Split("// begin\n").Skip(1).Select(part => part.Split("// end\n")[0]).ToList();
-        Assert.Equal(2, examples.Count);
-        Assert.All(examples, example => Assert.Contains(
-            $"```csharp\n{string.Join('\n', example.Split('\n').Select(line => line.Trim()))}```", docs, StringComparison.Ordinal));
-    }
-
-    private static string Here([CallerFilePath] string path = "") => path;
 
     private sealed class Cart : ReceiveActor
     {

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
 using Akka.Actor;
 using Akka.Cluster;
@@ -134,15 +133,14 @@ public sealed partial class ShardingTests : IAsyncLifetime
         foreach (var customer in new[] { "ann", "hen", "hub", "pat" })
             await StaysAsync(customer);
         await BeginsAsync("ava", _client, first);
-    }
 
-    [Fact]
-    public void Example_in_the_documentation_is_the_tested_code()
-    {
-        var source = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "Carts.cs"));
-        var docs = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "../../../docs/start/applications.md"));
-        var example = source.Split("// begin\n")[1].Split("// end")[0];
-        Assert.Contains($"```csharp\n{example}```", docs, StringComparison.Ordinal);
+        var system = _client;
+        await BeginsAsync("ada", system);
+        // begin
+        var region = await Carts.Get(system).Region;
+        var answer = await region.Ask<string>(new ShardingEnvelope(Carts.Of("ada"), "pear"), TimeSpan.FromSeconds(5));
+        // end
+        Assert.EndsWith(" has 2", answer);
     }
 
     private Task AreMembersAsync(int count) => Eventually.TrueAsync(
@@ -225,8 +223,6 @@ public sealed partial class ShardingTests : IAsyncLifetime
         return (await MetaClient.Get(node.System).QueryAsync(CoordinatorId, new MetaQuery { ReadHighestSequenceNr = read }))
             .HighestSequenceNr;
     }
-
-    private static string Here([CallerFilePath] string path = "") => path;
 
     [GeneratedRegex(@"^(?<id>\S+) on akka\.tcp://tikv@(?<node>\S+) has (?<items>\d+)$")]
     private static partial Regex Answer();

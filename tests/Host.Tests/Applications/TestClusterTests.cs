@@ -42,13 +42,18 @@ public class TestClusterTests
     public async Task Entity_gets_Hyperion_messages_from_every_node_and_uses_the_client_of_its_own()
     {
         var shards = new PlacementShards(prefixBytes: 8);
+        var extractor = new PlacementExtractor(shards);
         await using var cluster = await TikvTestCluster.StartAsync(new TikvTestClusterOptions
         {
             Nodes = 2,
-            ConfigureNode = node => node
-                .WithActors((system, client) => TikvSharding.Get(system).StartAsync(
-                    "cart", _ => Props.Create(() => new Cart(client)), new PlacementExtractor(shards)))
-                .Setups.Add(TikvHyperion.Allow(typeof(AddItem))),
+            ConfigureNode = node =>
+            {
+                // begin
+                node.WithActors((system, client) =>
+                    TikvSharding.Get(system).StartAsync("cart", id => Props.Create(() => new Cart(client)), extractor));
+                // end
+                node.Setups.Add(TikvHyperion.Allow(typeof(AddItem)));
+            },
         }).WaitAsync(TestApplication.Patience);
         var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
         foreach (var node in cluster.Nodes)
