@@ -8,7 +8,7 @@ internal sealed record ResourceSample(TimeSpan At, long MemoryBytes, int Descrip
 /// <param name="duration">The time that the samples cover.</param>
 internal sealed class ResourceTrend(IReadOnlyList<ResourceSample> samples, TimeSpan duration)
 {
-    /// <summary>By how much the mean of the last third may exceed that of the middle third. The first third is for warming up.</summary>
+    /// <summary>The highest allowed ratio of the last third's mean to the middle third's. The first third is for warming up.</summary>
     private const double AllowedGrowth = 1.1;
 
     /// <summary>GC runs every ten minutes, and needs a few runs to reach its steady state.</summary>
