@@ -48,7 +48,6 @@ public sealed class TikvExtension : IExtension
     private readonly ActorSystem _system;
     private readonly ILoggingAdapter _log;
     private StoreEngines? _open;
-    private SharedBlockCache? _blockCache;
     private bool _terminated;
     private bool _hasBeenOpen;
     private volatile StoreEngines? _serving;
@@ -316,6 +315,9 @@ public sealed class TikvExtension : IExtension
         }
     }
 
+    /// <summary>Null until the engines were opened. Reopened engines keep their cache.</summary>
+    internal SharedBlockCache? BlockCache { get; private set; }
+
     internal StoreEngines OpenEngines()
     {
         lock (_gate)
@@ -334,8 +336,7 @@ public sealed class TikvExtension : IExtension
             var engines = StoreEngines.Open(Settings.DataDirectory, new StoreEnginesOptions
             {
                 Settings = Settings.Storage,
-                // Reopened engines keep their cache. An abandoned one would hold its memory until its finalizer has run.
-                BlockCache = _blockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
+                BlockCache = BlockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
                 FailPoints = FailPoints,
                 // Only nodes that may run PD are configured with the API mode; other nodes learn it from PD.
                 Expected = new ExpectedIdentity(ApiVersion: Settings.PdEnabled ? Settings.ApiVersion : null),
@@ -434,6 +435,8 @@ public sealed class TikvExtension : IExtension
     {
         lock (_gate)
             _terminated = true;
+        // The node's next actor system has a cache of its own, and the garbage collector may not free this one for hours.
+        BlockCache?.Release();
         CloseEnginesEventually();
     }
 }

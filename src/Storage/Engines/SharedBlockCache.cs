@@ -10,4 +10,7 @@ public sealed class SharedBlockCache(long capacityBytes)
     public long UsedBytes => (long)Cache.GetUsage();
 
     internal Cache Cache { get; } = Cache.CreateLru((ulong)capacityBytes);
+
+    /// <summary>Frees all blocks that are not in use, and caches no new ones. Otherwise only a finalizer frees them.</summary>
+    public void Release() => Cache.SetCapacity(0);
 }
