@@ -37,7 +37,8 @@ public class DependencyTests
         "TiKvActors.Transactions", "TiKvActors.Placement",
         "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster",
         "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Persistence", "Akka.Remote", "DotNetty.Transport", "DotNetty.Common",
-        "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "TiKvActors.Etcd", "TiKvActors.Feeds", "Hyperion")]
+        "DotNetty.Handlers", "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "TiKvActors.Etcd", "TiKvActors.Feeds",
+        "Hyperion")]
     [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
     [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf")]
     [InlineData(

@@ -285,7 +285,8 @@ public sealed class TikvExtension : IExtension
         AkkaMetrics.Publish(metrics, system, Root);
         GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
         metrics.Gauge(
-            "tikv.certificate.expiring", "1 if the node's certificate expires soon", () => CertificateExpiry.OfNode(system) is null ? 0 : 1);
+            "tikv.certificate.expiring", "1 if the node's certificate expires soon",
+            () => CertificateExpiry.OfNode(system) is null ? 0 : 1);
         if (!KeepsData)
             return;
         StoreMetrics.Publish(metrics, () => Node, Counters, Disk);

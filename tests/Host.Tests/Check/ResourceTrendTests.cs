@@ -1,4 +1,4 @@
-using TiKvActors.Stress.Campaign;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Host.Tests.Check;
 

@@ -17,7 +17,7 @@ internal sealed record CheckOptions
 
     public required TimeSpan Duration { get; init; }
 
-    /// <summary>Whether the check is a <see cref="Campaign.CampaignRun"/>.</summary>
+    /// <summary>Whether the check is a <see cref="CampaignRun"/>.</summary>
     public bool IsCampaign { get; init; }
 
     /// <summary>How long no fault ends the process of <see cref="SparedStore"/>. Afterwards all stores can lose power at once.</summary>

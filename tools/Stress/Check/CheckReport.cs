@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Stress.Campaign;
 
 namespace TiKvActors.Stress.Check;
 

@@ -3,7 +3,6 @@ using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Stress.Campaign;
 using TiKvActors.Stress.Disks;
 
 namespace TiKvActors.Stress.Check;

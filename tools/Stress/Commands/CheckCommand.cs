@@ -2,7 +2,6 @@ using System.CommandLine;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Stress.Campaign;
 using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Stress.Commands;

@@ -1,8 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
-using TiKvActors.Stress.Check;
 
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>Measures the resources that a cluster uses, every few seconds.</summary>
 internal sealed class ResourceSampler(RelayedCluster cluster, Action<string> messages)

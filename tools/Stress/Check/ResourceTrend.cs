@@ -1,4 +1,4 @@
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>The resources in use at one moment: by the process of the spared store, and on the disks of all stores together.</summary>
 /// <param name="MemoryBytes">Resident memory.</param>

@@ -2,9 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Backup;
 using TiKvActors.Client;
-using TiKvActors.Stress.Check;
 
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// Backs up the cluster under faults, and restores each backup at the end. The restored accounts join the history as a transaction that

@@ -1,7 +1,7 @@
 using System.Globalization;
 using TiKvActors.Host.Terminal;
 
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>What a campaign has found, apart from its history.</summary>
 /// <param name="Writes">The acknowledged writes of <see cref="OverwriteLoad"/>.</param>

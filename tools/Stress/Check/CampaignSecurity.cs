@@ -2,7 +2,7 @@ using TiKvActors.Client;
 using TiKvActors.Host.Certificates;
 using TiKvActors.Host.Playground;
 
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// Gives a campaign TLS and access control. This process is an administrator, and the client processes are a user with one keyspace.

@@ -3,7 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Client;
 
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// Overwrites a fixed set of raw keys with large values, one key after the other. The live data keeps its size, so disk use levels off only

@@ -1,7 +1,6 @@
 using TiKvActors.Client;
-using TiKvActors.Stress.Check;
 
-namespace TiKvActors.Stress.Campaign;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>What <c>tkv bench campaign</c> adds to a check: a load of large values, backups, and samples of the resources in use.</summary>
 internal sealed class CampaignRun : IAsyncDisposable
