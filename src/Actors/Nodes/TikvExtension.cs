@@ -438,6 +438,7 @@ public sealed class TikvExtension : IExtension
             _terminated = true;
         // The node's next actor system has a cache of its own, and the garbage collector may not free this one for hours.
         BlockCache?.Release();
+        ResolveCaches.Release(_system);
         CloseEnginesEventually();
     }
 }

@@ -1,9 +1,10 @@
+using System.Runtime.InteropServices;
 using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>The cache for blocks read from table files, shared by both engines of a store.</summary>
-public sealed class SharedBlockCache(long capacityBytes)
+public sealed partial class SharedBlockCache(long capacityBytes)
 {
     public long CapacityBytes { get; } = capacityBytes;
 
@@ -12,5 +13,14 @@ public sealed class SharedBlockCache(long capacityBytes)
     internal Cache Cache { get; } = Cache.CreateLru((ulong)capacityBytes);
 
     /// <summary>Frees all blocks that are not in use, and caches no new ones. Otherwise only a finalizer frees them.</summary>
-    public void Release() => Cache.SetCapacity(0);
+    public void Release()
+    {
+        Cache.SetCapacity(0);
+        // glibc keeps freed memory for the threads that have allocated it. Other threads would fill the next cache with new memory.
+        if (OperatingSystem.IsLinux() && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out _))
+            _ = ReturnFreeMemory(0);
+    }
+
+    [LibraryImport("libc", EntryPoint = "malloc_trim")]
+    private static partial int ReturnFreeMemory(nuint keptBytes);
 }
