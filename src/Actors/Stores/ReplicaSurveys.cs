@@ -36,7 +36,7 @@ internal static class ReplicaSurveys
         if (await WhyWaitAsync().ConfigureAwait(false) is { Count: > 0 } before)
             return before;
 
-        // Each node reserves before it looks at the others. So of two nodes, at least one sees the other's reservation.
+        // A node announces its stop before it surveys the others. So if two nodes do this together, at least one sees the other stop.
         Reserve(true);
         var reasons = await WhyWaitAsync().ConfigureAwait(false);
         Reserve(reasons.Count == 0);
