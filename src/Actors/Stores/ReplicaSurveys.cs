@@ -36,7 +36,8 @@ internal static class ReplicaSurveys
         if (await WhyWaitAsync().ConfigureAwait(false) is { Count: > 0 } before)
             return before;
 
-        // A node announces its stop before it surveys the others. So if two nodes do this together, at least one sees the other stop.
+        // The reservation comes before the second survey. If two nodes reserve at the same time, the survey of at least one of them
+        // finds the reservation of the other.
         Reserve(true);
         var reasons = await WhyWaitAsync().ConfigureAwait(false);
         Reserve(reasons.Count == 0);
