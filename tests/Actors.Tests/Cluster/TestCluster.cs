@@ -12,6 +12,12 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// <summary>A cluster in one process. Nodes are numbered from 1, and node 1 runs PD.</summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
+    /// <summary>
+    /// The setting that turns off the failure detector of an Akka cluster. Otherwise a pause of this process gets members removed, and no
+    /// host restarts their actor systems here. A stopped node is still removed while its port refuses connections.
+    /// </summary>
+    public const string NoFailureDetector = "akka.cluster.failure-detector.acceptable-heartbeat-pause = 1h";
+
     private static int _lastPort = Random.Shared.Next(2_600);
 
     private readonly string _directory;

@@ -173,7 +173,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Crashed_members_are_removed_without_waiting_for_the_failure_detector()
     {
-        await using var nodes = new MetaNodes($"{Config}\nakka.cluster.failure-detector.acceptable-heartbeat-pause = 1h");
+        await using var nodes = new MetaNodes($"{Config}\n{TestCluster.NoFailureDetector}");
         nodes.Start();
         await AreOneClusterAsync(nodes);
         // The second node to stop is the one that removed the first.

@@ -1,9 +1,11 @@
 using System.Runtime.CompilerServices;
 using Akka.Actor;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 
+[Collection(AloneCollection.Name)]
 public sealed class ResolveCachesTests
 {
     [Fact]

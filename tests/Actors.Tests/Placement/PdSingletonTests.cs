@@ -17,7 +17,8 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// </summary>
 public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 {
-    private readonly MetaNodes _nodes = new("""
+    private readonly MetaNodes _nodes = new($$"""
+        {{TestCluster.NoFailureDetector}}
         tikv.pd.initial-stores = 3
         tikv.pd.restart-backoff = 50ms
         tikv.store.hand-over-timeout = 0s
@@ -27,9 +28,6 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
           roles = [pd]
           gossip-interval = 100ms
           leader-actions-interval = 100ms
-          failure-detector { heartbeat-interval = 200ms, acceptable-heartbeat-pause = 3s }
-          downing-provider-class = "Akka.Cluster.SBR.SplitBrainResolverProvider, Akka.Cluster"
-          split-brain-resolver { active-strategy = keep-majority, stable-after = 1s, down-all-when-unstable = off }
         }
         """);
 

@@ -26,8 +26,9 @@ public sealed class HyperionEntityTests
         // begin
         var setup = TikvHyperion.Allow(typeof(AddItem), typeof(CartState));
         // end
+        var config = "akka { actor.provider = cluster, cluster.roles = [pd, store] }\n" + TestCluster.NoFailureDetector;
         await using var cluster = await TestCluster.StartAsync(
-            nodes: 2, "akka { actor.provider = cluster, cluster.roles = [pd, store] }", allAreMembers: true, prepare: prepared =>
+            nodes: 2, config, allAreMembers: true, prepare: prepared =>
             {
                 foreach (var node in prepared.Nodes)
                     (node.PdPort, node.Setups) = (node.Port, [setup]);

@@ -22,6 +22,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
     private const string CoordinatorId = "/system/sharding/cartCoordinator/singleton/coordinator";
 
     private static readonly string _config = $$"""
+        {{TestCluster.NoFailureDetector}}
         akka {
           actor.provider = cluster
           extensions = ["{{typeof(Carts).FullName}}, {{typeof(Carts).Assembly.GetName().Name}}"]
@@ -31,9 +32,6 @@ public sealed partial class ShardingTests : IAsyncLifetime
             roles = [pd, store]
             gossip-interval = 200ms
             leader-actions-interval = 200ms
-            failure-detector { heartbeat-interval = 200ms, acceptable-heartbeat-pause = 3s }
-            downing-provider-class = "Akka.Cluster.SBR.SplitBrainResolverProvider, Akka.Cluster"
-            split-brain-resolver { active-strategy = keep-majority, stable-after = 1s, down-all-when-unstable = off }
             sharding { rebalance-interval = 200ms, retry-interval = 200ms, coordinator-failure-backoff = 200ms }
           }
         }
@@ -143,11 +141,15 @@ public sealed partial class ShardingTests : IAsyncLifetime
         Assert.EndsWith(" has 2", answer);
     }
 
-    private Task AreMembersAsync(int count) => Eventually.TrueAsync(
-        () => _cluster.Nodes.Select(n => n.System).Append(_client).All(
-            s => AkkaCluster.Get(s).State is var state && state.Unreachable.IsEmpty && state.Members.Count == count
-                && state.Members.All(m => m.Status == MemberStatus.Up)),
-        "all are members of one cluster");
+    private Task AreMembersAsync(int count)
+    {
+        var clusters = _cluster.Nodes.Select(n => n.System).Append(_client).Select(AkkaCluster.Get).ToList();
+        return Eventually.TrueAsync(
+            () => clusters.Select(c => c.State).All(
+                state => state.Unreachable.IsEmpty && state.Members.Count == count && state.Members.All(m => m.Status == MemberStatus.Up)),
+            () => $"all are members of one cluster\n{string.Join('\n', clusters.Select(ClusterAdministration.State))}\n"
+                + string.Join('\n', _cluster.Nodes.SelectMany(n => n.Log.Lines)));
+    }
 
     /// <summary>Moves the leadership of a customer's region to a node, and waits until PD knows the new leader.</summary>
     private async Task LeadsAsync(string customer, TestNode node)
