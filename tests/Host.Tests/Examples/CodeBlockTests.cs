@@ -15,8 +15,7 @@ public sealed partial class CodeBlockTests
         ("docs/operating/operations.md", "tikv.tls", "TlsTests and WalkthroughTests start nodes with it from the page"),
         ("docs/operating/access.md", "\"caller\"", "AccessClusterTests compares it with a line of a real audit log"),
         ("docs/operating/scheduling.md", "-->", "a diagram"),
-        ("docs/start/clients.md", "tikv_client", "not run: the page says that client-py has not been tried"),
-        ("docs/start/clients.md", "txnkv.NewClient", "not run: the tests need no Go"),
+        ("docs/start/clients.md", "txnkv.NewClient", "run by hand with v2.0.7, because the tests need no Go"),
     ];
 
     /// <summary>What a test writes, and what the page shows in its place.</summary>
