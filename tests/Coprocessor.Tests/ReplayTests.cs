@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Coprocessor.Expressions;
 using TiKvActors.Coprocessor.Jobs;
+using TiKvActors.Coprocessor.Tests.Tidb;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -16,6 +17,16 @@ public sealed class ReplayTests
     [Fact]
     public void Recorded_requests_get_their_verified_results() =>
         Assert.Empty(_recorded.Where(r => !RecordedRequest.Normalize(r.Run()).SequenceEqual(r.Result)).Select(r => r.Sql));
+
+    [Fact]
+    public void Comparison_with_TiDB_excuses_its_deviations_and_little_else()
+    {
+        var byDeviation = _recorded.ToLookup(request => request.Sql.EndsWith(" -- TiDB deviates"));
+
+        Assert.NotEmpty(byDeviation[true]);
+        Assert.All(byDeviation[true], request => Assert.True(TidbDeviations.Affect(request), request.Sql));
+        Assert.InRange(byDeviation[false].Count(TidbDeviations.Affect), 0, _recorded.Count / 20);
+    }
 
     [Fact]
     public void Every_implemented_signature_is_in_a_recorded_request()

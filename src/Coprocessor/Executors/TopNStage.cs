@@ -41,7 +41,7 @@ internal sealed class TopNStage : Stage
 
     public override IEnumerable<Datum[]> Drain() => new Stack<Datum[]>(Enumerable.Range(0, _rows.Count).Select(_ => _rows.Dequeue()));
 
-    // TiDB sorts computed floats after it has rounded them to single precision.
+    // TiDB and MySQL round computed floats to single precision before they sort them. TiKV doesn't.
     private static Comparison<Datum> OrderOf(SqlType type) =>
         type.Code == ColumnType.Float ? (a, b) => ((float)a.Real).CompareTo((float)b.Real) : Datum.OrderOf(type.Kind, type.CollationId);
 

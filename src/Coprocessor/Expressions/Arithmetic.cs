@@ -30,8 +30,10 @@ internal static class Arithmetic
     {
         table.Add("PlusInt", Kind.Int, (a, b) => Checked(a.Integer + b.Integer, a.IsUnsigned || b.IsUnsigned, a, "+", b));
         // The SQL mode NO_UNSIGNED_SUBTRACTION shows only in the result's type.
-        table.Add("MinusInt", call => call.Map(Kind.Int, Kind.Int, (a, b) => Subtract(a, b, call.Type.IsUnsigned)));
+        table.Add("MinusInt", call =>
+            call.Map(Kind.Int, Kind.Int, (a, b) => Checked(a.Integer - b.Integer, call.Type.IsUnsigned, a, "-", b)));
         table.Add("MultiplyInt", Kind.Int, (a, b) => Checked(Math.BigMul(a.Bits, b.Bits), isUnsigned: false, a, "*", b));
+        // TiDB and TiKV read a negative factor as unsigned. MySQL reports an overflow.
         table.Add("MultiplyIntUnsigned", Kind.Int, (a, b) => Checked((Int128)Math.BigMul((ulong)a.Bits, (ulong)b.Bits), true, a, "*", b));
         table.Add("IntDivideInt", call =>
             Divide(call, Kind.Int, (a, b) => Checked(a.Integer / b.Integer, a.IsUnsigned || b.IsUnsigned, a, "DIV", b)));
@@ -79,7 +81,7 @@ internal static class Arithmetic
     }
 
     private static Evaluator Divide(Call call, Kind kind, Func<Datum, Datum, Datum> divide) => call.Map(kind, kind, (a, b) =>
-        (kind == Kind.Decimal ? b.Decimal.Sign != 0 : ControlFlow.IsTrue(b, call.Session)) ? divide(a, b) : call.Session.DivideByZero());
+        ControlFlow.IsTrue(b, call.Session) ? divide(a, b) : call.Session.DivideByZero());
 
     private static SqlDecimal Quotient(Datum a, Datum b, int minScale, Session session)
     {
@@ -88,10 +90,6 @@ internal static class Arithmetic
             session.ReportTruncation("DECIMAL", quotient.ToString());
         return isTruncated || quotient.Scale >= minScale ? quotient : quotient.Round(minScale);
     }
-
-    private static Datum Subtract(Datum a, Datum b, bool isUnsigned) =>
-        // TiDB misses this one overflow.
-        a is { Bits: 0, IsUnsigned: false } && b.Integer == long.MinValue ? b : Checked(a.Integer - b.Integer, isUnsigned, a, "-", b);
 
     private static long Checked(Int128 result, bool isUnsigned, Datum a, string operation, Datum b) => Clamp(result, isUnsigned) == result
         ? (long)result : throw SqlException.OutOfRange(isUnsigned ? "BIGINT UNSIGNED" : "BIGINT", $"({a} {operation} {b})");

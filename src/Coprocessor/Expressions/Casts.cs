@@ -47,6 +47,7 @@ internal sealed class Casts(Call call)
     public static Datum ToText(Datum value, SqlType type) => value.Kind switch
     {
         Kind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
+        // TiDB and TiKV write the hidden digits of a decimal, too. MySQL doesn't.
         Kind.Int or Kind.Decimal or Kind.Time or Kind.Json => value.ToString(),
         Kind.Real => type.Code == ColumnType.Float ? NumberText.FormatPlain((float)value.Real) : NumberText.FormatPlain(value.Real),
         Kind.Duration => value.Duration.Format(type.Fsp),
@@ -80,6 +81,7 @@ internal sealed class Casts(Call call)
     {
         Kind.Int => ClampsNegative ? Math.Max(0, value.Bits) : value.Bits,
         Kind.Real => ClampsNegative && value.Real < 0 ? 0 : RealAsInteger(value),
+        // As unsigned, a negative decimal is 0 in TiDB and TiKV. In MySQL it wraps around.
         Kind.Decimal => ClampsNegative && value.Decimal.Sign < 0 ? 0
             : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
         _ => TextAsInteger(value.ToString().Trim()),
@@ -130,7 +132,7 @@ internal sealed class Casts(Call call)
         var real = ToReal(value.Kind == Kind.Int ? WithTargetSign(value) : value, _from, _session);
         if (ClampsNegative && real < 0 && value.Kind is not (Kind.Duration or Kind.Json))
             return 0.0;
-        // TiDB fits only a parsed number to the type.
+        // TiDB and TiKV fit only a parsed number to the type. MySQL fits all.
         if (value.Kind != Kind.String)
             return real;
         var limit = _to.Code == ColumnType.Float ? float.MaxValue : double.MaxValue;
@@ -162,7 +164,7 @@ internal sealed class Casts(Call call)
 
     private SqlDecimal ParseDecimal(Datum value)
     {
-        var text = value.ToString().Trim();
+        var text = Utf8Text.TrimAscii(value.ToString());
         var number = NumberText.ParseDecimal(text, out var problem);
         if (value.Kind == Kind.Real && problem == SqlError.OutOfRange)
             _session.ReportOverflow("DECIMAL", text, target: "DECIMAL");
@@ -182,7 +184,8 @@ internal sealed class Casts(Call call)
             return SqlDecimal.Limit(number.Sign, _to.Length - _to.Scale, _to.Scale);
         }
 
-        if (number.Scale > _to.Scale && rounded.CompareTo(number) != 0)
+        // MySQL rounds silently. TiKV warns unless the result is zero.
+        if (number.Scale > _to.Scale && rounded.Sign != 0 && rounded.CompareTo(number) != 0)
             _session.Warn(SqlError.TruncatedWrongValue, $"Truncated incorrect DECIMAL value: '{number}'");
         return rounded;
     }
@@ -193,6 +196,7 @@ internal sealed class Casts(Call call)
         _session.Spend(text.Length);
         if (_to.Length >= 0 && text.Length > _to.Length)
             return Cut(text);
+        // TiDB and TiKV don't pad JSON. MySQL does.
         return _to is { Code: ColumnType.Char, IsBinary: true } && text.Length < _to.Length && value.Kind != Kind.Json
             ? Resize(text.Span, _to.Length) : text;
     }

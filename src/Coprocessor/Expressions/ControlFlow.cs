@@ -35,8 +35,8 @@ internal static class ControlFlow
     {
         Kind.Int => value.Bits != 0,
         Kind.Real => value.Real != 0,
-        Kind.Decimal => value.Decimal is not { Sign: 0, UnderflowSign: 0 },
-        Kind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: false, session) != 0,
+        Kind.Decimal => value.Decimal.Sign != 0,
+        Kind.String => !value.Bytes.IsEmpty && NumberText.ParseReal(value.ToString(), acceptsEmpty: false, session) != 0,
         Kind.Time => !value.Time.IsZero,
         Kind.Duration => value.Duration.Nanoseconds != 0,
         Kind.Json => value.Json.CompareTo(_jsonZero) != 0,

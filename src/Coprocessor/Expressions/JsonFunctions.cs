@@ -11,7 +11,7 @@ internal static class JsonFunctions
         table.Add("JsonUnquoteSig", Kind.String, text => JsonText.Unquote(text.Memory));
         table.Add("JsonTypeSig", Kind.Json, value => value.Json.Category.Name);
         table.Add("JsonValidJsonSig", Kind.Json, _ => true);
-        table.Add("JsonValidStringSig", Kind.String, text => JsonText.IsValid(text.Bytes));
+        table.Add("JsonValidStringSig", Kind.String, text => JsonText.IsValid(text.Memory));
         table.Add("JsonMemberOfSig", Kind.Json, (item, list) => list.Json.Type == JsonType.Array
             ? list.Json.Members.Any(member => member.Value.CompareTo(item.Json) == 0) : list.Json.CompareTo(item.Json) == 0);
         table.Add("JsonLengthSig", Length);
@@ -52,7 +52,8 @@ internal static class JsonFunctions
         if (call.Arguments.Length == 1)
             return call.Map(Kind.Json, document => LengthOf(document.Json));
         var parse = PathAt(call, 1);
-        return call.Map(Kind.Json, Kind.String, (document, path) => LengthOf(ExtractOne(document, parse(path), call.Session)));
+        // Only TiDB refuses wildcards here. MySQL counts the matches. TiKV does so for a range, and returns NULL for an asterisk.
+        return call.Map(Kind.Json, Kind.String, (document, path) => LengthOf(Extract(document.Json, [parse(path)], call.Session)));
 
         static Datum LengthOf(Json? json) => json is null ? Datum.Null : json.IsContainer ? json.Members.Length : 1;
     }

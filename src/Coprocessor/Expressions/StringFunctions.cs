@@ -71,7 +71,7 @@ internal static class StringFunctions
 
     private static Rune ToLower(Rune rune) => rune.Value == 'İ' ? new('i') : Rune.ToLowerInvariant(rune);
 
-    /// <summary>Returns whether a letter is newer than TiDB's tables, which are of Unicode 15.</summary>
+    /// <summary>Returns whether a letter is newer than TiDB's tables, which are of Unicode 15. MySQL's are older still.</summary>
     private static bool IsNew(Rune rune) =>
         rune.Value is 0x1C89 or (>= 0xA7CB and <= 0xA7CF) or 0xA7D2 or 0xA7D4 or 0xA7DA or 0xA7DC or (>= 0x10D50 and <= 0x10D65)
             or (>= 0x16EA0 and <= 0x16EB8);
@@ -129,14 +129,15 @@ internal static class StringFunctions
     }
 
     /// <param name="position">Counts from 1, or from the end if it is negative.</param>
+    /// <param name="count">TiDB and TiKV read an unsigned count of 2^63 or more as negative. MySQL doesn't.</param>
     private static Datum Substring(Datum value, bool isText, long position, long count = int.MaxValue)
     {
         var length = LengthOf(value, isText);
         var start = position < 0 ? length + position : position - 1;
-        // A sum that overflows gives nothing, as in TiDB.
-        var end = Math.Min(start + count, length);
-        return start < 0 || start >= end ? ""
-            : isText ? Utf8Text.Repair(value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)])
+        if (start < 0 || start >= length || count <= 0)
+            return "";
+        var end = start + Math.Min(count, length - start);
+        return isText ? Utf8Text.Repair(value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)])
             : value.Memory[(int)start..(int)end];
     }
 }

@@ -22,15 +22,15 @@ internal static class TimeFunctions
         table.Add("DayOfWeek", call => OfDay(call, day => (int)day.DayOfWeek + 1));
         table.Add("DayOfYear", call => OfDay(call, day => day.DayOfYear));
         table.Add("WeekOfYear", call => OfDay(call, day => day.WeekOf(IsoWeeks).Week));
-        table.Add("DateDiff", call => call.Map(Kind.Time, Kind.Time, (a, b) =>
-            IsDay(a.Time, call.Session) & IsDay(b.Time, call.Session) ? a.Time.DayNumber - b.Time.DayNumber : Datum.Null));
+        table.Add("DateDiff", Kind.Time, (a, b) =>
+            a.Time.LacksMonthOrDay || b.Time.LacksMonthOrDay ? Datum.Null : a.Time.DayNumber - b.Time.DayNumber);
         table.Add("DateFormatSig", call => call.Map(Kind.Time, Kind.String, (t, format) => Format(t.Time, format, call.Session)));
     }
 
     private static Evaluator OfDay(Call call, Func<SqlTime, int> function) =>
         call.Map(Kind.Time, value => IsDay(value.Time, call.Session) ? function(value.Time) : Datum.Null);
 
-    /// <summary>Returns whether a date has a place in the calendar, and reports it if not.</summary>
+    /// <summary>Returns whether a date has a place in the calendar, and reports it if not, as TiDB and TiKV do. MySQL doesn't.</summary>
     private static bool IsDay(SqlTime time, Session session)
     {
         if (time.LacksMonthOrDay)
@@ -40,6 +40,7 @@ internal static class TimeFunctions
 
     private static Datum Format(SqlTime time, Datum format, Session session)
     {
+        // Dates without a month or day follow TiDB. MySQL formats them, and TiKV reports them all.
         if (format.Bytes is [(byte)'0'])
             return format;
         if (time is { IsZero: true, Fsp: 0 } || !IsDay(time, session))
@@ -53,6 +54,7 @@ internal static class TimeFunctions
         var text = new StringBuilder();
         for (var i = 0; i < format.Length; i++)
         {
+            // TiDB and TiKV drop a % at the end. MySQL keeps it.
             if (format[i] != '%')
                 text.Append(format[i]);
             else if (++i < format.Length)

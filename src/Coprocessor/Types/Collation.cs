@@ -43,9 +43,8 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
         b = Trim(b);
         while (IsGeneral && !a.IsEmpty && !b.IsEmpty)
         {
-            var (left, right) = (Utf8Text.Take(ref a), Utf8Text.Take(ref b));
-            // TiDB ends the comparison at an invalid character.
-            if (left == Utf8Text.Replacement || right == Utf8Text.Replacement)
+            // TiDB and TiKV end the comparison at an invalid byte, where index keys end, too. MySQL refuses such text.
+            if (!Utf8Text.TryTake(ref a, out var left) || !Utf8Text.TryTake(ref b, out var right))
                 return 0;
             if (WeightOf(left) != WeightOf(right))
                 return WeightOf(left) - WeightOf(right);
@@ -70,5 +69,6 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
 
     public int WeightOf(int character) => IsGeneral ? GeneralWeights.Of(character) : character;
 
+    // TiDB and TiKV trim where MySQL pads, so only MySQL sorts 'a\t' before 'a'.
     private ReadOnlySpan<byte> Trim(ReadOnlySpan<byte> text) => IsPadded ? text.TrimEnd((byte)' ') : text;
 }

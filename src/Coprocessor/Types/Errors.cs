@@ -20,7 +20,7 @@ internal enum SqlError
     JsonKeyTooLong = 8129,
 }
 
-/// <summary>An error that the statement would also get if TiDB evaluated it.</summary>
+/// <summary>An error in the evaluation of a statement, with its MySQL code.</summary>
 internal sealed class SqlException(SqlError code, string message) : Exception(message)
 {
     public SqlError Code => code;

@@ -37,8 +37,8 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     private const int KeyEntryBytes = 6;
     private const int ValueEntryBytes = 5;
 
-    /// <summary>TiDB takes an integer and a double for equal if they are closer than this.</summary>
-    private const double Tolerance = 1e-8;
+    /// <summary>An integer and a double that are closer than this are equal in TiDB and TiKV. MySQL compares them exactly.</summary>
+    private const double Tolerance = 1.0 / (1L << 52);
 
     public static Json Null { get; } = new(JsonType.Literal, new byte[] { 0 });
 

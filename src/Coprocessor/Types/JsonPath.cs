@@ -7,14 +7,15 @@ namespace TiKvActors.Coprocessor.Types;
 /// <summary>A path to parts of a JSON value, such as <c>$.items[0 to last - 1]**.name</c>.</summary>
 internal sealed partial class JsonPath
 {
-    private const string Position = @"(?<position>[0-9]+|last(\s*-\s*[0-9]+)?)";
+    private const string Space = @"[\x20\t-\r]";
+    private const string Position = $"(?<position>[0-9]+|last({Space}*-{Space}*[0-9]+)?)";
 
     private readonly List<Func<Json, IEnumerable<Json>>> _steps = [];
 
     /// <exception cref="SqlException">The text is no path.</exception>
     public JsonPath(string text)
     {
-        text = text.Trim();
+        text = Utf8Text.TrimAscii(text);
         if (!text.StartsWith('$'))
             throw Invalid(1);
         for (var at = 1; at < text.Length;)
@@ -55,11 +56,12 @@ internal sealed partial class JsonPath
 
     private static IEnumerable<Json> Elements(Json json, long first, long last)
     {
-        // Any other value counts as an array of itself.
+        // Any other value counts as an array of itself. In TiDB and TiKV the range must then begin with 0; MySQL also accepts "last".
         if (json.Type != JsonType.Array)
             return first == 0 && last >= -1 ? [json] : [];
         var count = json.Members.Length;
         (first, last) = (first < 0 ? count + first : first, last < 0 ? count + last : Math.Min(last, count - 1));
+        // A range that begins before the array is empty in TiDB and TiKV. MySQL shortens it.
         return first < 0 || first > last ? [] : ValuesOf(json).Take((int)first..((int)last + 1));
     }
 
@@ -79,20 +81,18 @@ internal sealed partial class JsonPath
             if (!JsonText.IsValid(quoted))
                 return null;
             var key = JsonText.Unquote(quoted);
-            // For TiDB, an asterisk matches all members even in quotes.
-            if (key.Span is not [(byte)'*'])
-                return json => json.Find(key) is { } member ? [member] : [];
+            return json => json.Find(key) is { } member ? [member] : [];
         }
 
-        HasWildcard |= !step["key"].Success;
+        HasWildcard = true;
         var container = step["elements"].Success ? JsonType.Array : JsonType.Object;
         return step["descendants"].Success ? WithDescendants : json => json.Type == container ? ValuesOf(json) : [];
     }
 
     [GeneratedRegex($$"""
-        \G\s*(
-            \.\s*(\* | "(?<key>(?>[^"\\]|\\.)*)" | (?<key>[A-Za-z_$\u0080-\uFFFF][0-9A-Za-z_$\u0080-\uFFFF]*))
-          | \[\s*((?<elements>\*) | {{Position}}((?<!last)\s+to\s+{{Position}})?)\s*\]
+        \G{{Space}}*(
+            \.{{Space}}*(\* | "(?<key>(?>[^"\\]|\\.)*)" | (?<key>[A-Za-z_$\u0080-\uFFFF][0-9A-Za-z_$\u0080-\uFFFF]*))
+          | \[{{Space}}*((?<elements>\*) | {{Position}}({{Space}}+to{{Space}}+{{Position}})?){{Space}}*\]
           | (?<descendants>\*\*)(?=[^*]))
         """, RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture)]
     private static partial Regex Step();

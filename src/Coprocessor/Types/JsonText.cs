@@ -5,20 +5,29 @@ using System.Text.Json;
 
 namespace TiKvActors.Coprocessor.Types;
 
-/// <summary>Converts between JSON values and their text, which it writes exactly as TiDB does.</summary>
+/// <summary>Converts between JSON values and their text, with keys in TiDB's and TiKV's order. MySQL puts short keys first.</summary>
 internal static class JsonText
 {
     private static readonly JsonReaderOptions _options = new() { MaxDepth = 10_000 };
     private static readonly Comparer<byte[]> _keyOrder = Comparer<byte[]>.Create((a, b) => a.SequenceCompareTo(b));
 
-    public static bool IsValid(ReadOnlySpan<byte> text)
+    public static bool IsValid(ReadOnlyMemory<byte> text)
     {
         try
         {
-            var reader = new Utf8JsonReader(text, _options);
-            return reader.Read() && reader.TrySkip() && !reader.Read();
+            var reader = new Utf8JsonReader(Utf8Text.Repair(text).Span, _options);
+            while (reader.Read())
+            {
+                if (reader.TokenType == JsonTokenType.Number && !(reader.TryGetDouble(out var real) && double.IsFinite(real)))
+                    return false;
+                // Decoding throws for half of a surrogate pair.
+                if (reader.ValueIsEscaped)
+                    _ = reader.GetString();
+            }
+
+            return true;
         }
-        catch (JsonException)
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
             return false;
         }
@@ -28,13 +37,13 @@ internal static class JsonText
     public static Json Parse(ReadOnlyMemory<byte> text, Session session)
     {
         var reader = new Utf8JsonReader(Utf8Text.Repair(text).Span, _options);
-        return IsValid(text.Span) && reader.Read() ? ReadValue(ref reader, session) : throw Invalid();
+        return IsValid(text) && reader.Read() ? ReadValue(ref reader, session) : throw Invalid();
     }
 
     /// <summary>Returns the content of a JSON string. A text without quotes stays as it is.</summary>
     /// <exception cref="SqlException">The text has quotes, but is not valid.</exception>
     public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text) =>
-        text.Span is not [(byte)'"', .. var content, (byte)'"'] ? text : IsValid(text.Span) ? Unescape(content) : throw Invalid();
+        text.Span is not [(byte)'"', .. var content, (byte)'"'] ? text : IsValid(text) ? Unescape(content) : throw Invalid();
 
     public static string Format(Json json) => Append(new StringBuilder(), json).ToString();
 
@@ -51,7 +60,7 @@ internal static class JsonText
             JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan)),
             JsonTokenType.Number => reader.TryGetInt64(out var signed) ? Json.Of(JsonType.Integer, signed)
                 : reader.TryGetUInt64(out var unsigned) ? Json.Of(JsonType.Unsigned, (long)unsigned)
-                : reader.TryGetDouble(out var real) && double.IsFinite(real) ? Json.Of(real) : throw Invalid(),
+                : Json.Of(reader.GetDouble()),
             JsonTokenType.Null => Json.Null,
             _ => Json.Of(reader.GetBoolean()),
         };
@@ -80,7 +89,7 @@ internal static class JsonText
         return Json.OfMembers(elements);
     }
 
-    /// <summary>Resolves valid escapes. Unlike .NET's reader, it accepts invalid UTF-8 and halves of surrogate pairs.</summary>
+    /// <summary>Resolves valid escapes. Unlike .NET's reader, it accepts invalid UTF-8.</summary>
     private static byte[] Unescape(ReadOnlySpan<byte> text)
     {
         var output = new ArrayBufferWriter<byte>(text.Length + 1);
@@ -119,23 +128,34 @@ internal static class JsonText
     {
         JsonType.Literal => json.Boolean switch { null => "null", true => "true", false => "false" },
         JsonType.Integer or JsonType.Unsigned => json.Integer.ToString(CultureInfo.InvariantCulture),
-        JsonType.Double => Math.Abs(json.Real) is 0 or (>= 1e-6 and < 1e21)
-            ? NumberText.FormatPlain(json.Real) : json.Real.ToString(CultureInfo.InvariantCulture).Replace("E-0", "E-").Replace('E', 'e'),
+        JsonType.Double => FormatDouble(json.Real),
         JsonType.Opaque => $"\"base64:type{json.Data.Span[0]}:{Convert.ToBase64String(json.Bytes.Span)}\"",
         JsonType.Duration => $"\"{new SqlDuration(json.Bits).Format(SqlTime.MaxFsp)}\"",
         _ => $"\"{new SqlTime((ulong)json.Bits).As(json.Type == JsonType.Date ? ColumnType.Date : ColumnType.DateTime, SqlTime.MaxFsp)}\"",
     };
 
+    /// <summary>Writes a point or an exponent. MySQL and TiKV choose differently from 1e-15 to 1e-5, and from 1e15 to 1e16.</summary>
+    private static string FormatDouble(double value)
+    {
+        if (Math.Abs(value) is > 0 and < 1e-6)
+            return value.ToString(CultureInfo.InvariantCulture).Replace("E-0", "E-").Replace('E', 'e');
+        var plain = NumberText.FormatPlain(value);
+        if (Math.Abs(value) < 1e16)
+            return plain.Contains('.') ? plain : $"{plain}.0";
+        var point = value < 0 ? 2 : 1;
+        var mantissa = plain.Insert(point, ".").TrimEnd('0').TrimEnd('.');
+        return $"{mantissa}e{plain.Length - point}";
+    }
+
     private static StringBuilder AppendQuoted(StringBuilder text, ReadOnlySpan<byte> content)
     {
         text.Append('"');
-        while (content.Length is > 0 and var before)
+        while (!content.IsEmpty)
         {
-            var character = Utf8Text.Take(ref content);
-            var isInvalid = character == Utf8Text.Replacement && content.Length == before - 1;
-            if (character < 0x80 && "\"\\\n\r\t".IndexOf((char)character) is >= 0 and var escape)
-                text.Append('\\').Append("\"\\nrt"[escape]);
-            else if (isInvalid || character is < ' ' or '\u2028' or '\u2029')
+            var isValid = Utf8Text.TryTake(ref content, out var character);
+            if (character < 0x80 && "\"\\\b\f\n\r\t".IndexOf((char)character) is >= 0 and var escape)
+                text.Append('\\').Append("\"\\bfnrt"[escape]);
+            else if (!isValid || character < ' ')
                 text.Append(CultureInfo.InvariantCulture, $"\\u{character:x4}");
             else
                 text.Append(CultureInfo.InvariantCulture, $"{new Rune(character)}");

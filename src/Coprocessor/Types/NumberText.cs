@@ -20,11 +20,12 @@ internal static partial class NumberText
     /// <param name="acceptsEmpty">True if an empty text is 0 without a warning.</param>
     public static double ParseReal(string text, bool acceptsEmpty, Session session)
     {
+        // TiDB and TiKV skip all of Unicode's spaces here, MySQL only those of ASCII.
         text = text.Trim();
         var match = RealPrefix().Match(text);
-        if (match.Success ? match.Length < text.Length && !match.Groups["nul"].Success : text.Length > 0 || !acceptsEmpty)
+        if (match.Success ? match.Length < text.Length : text.Length > 0 || !acceptsEmpty)
             session.ReportTruncation("DOUBLE", text);
-        var value = match.Success ? double.Parse(match.Groups["number"].ValueSpan, CultureInfo.InvariantCulture) : 0;
+        var value = match.Success ? double.Parse(match.ValueSpan, CultureInfo.InvariantCulture) : 0;
         if (double.IsInfinity(value))
             session.ReportTruncation("DOUBLE", text);
         return Math.Clamp(value, double.MinValue, double.MaxValue);
@@ -47,7 +48,7 @@ internal static partial class NumberText
         var (sign, digits) = (text[0] == '-' ? -1 : 1, integer + fraction);
         var (exponent, isWhole) = (Int128.Zero, rest.Length == 0);
         if (rest is ['e' or 'E', ..])
-            exponent = ParseInteger(rest[1..].Trim(), out isWhole);
+            exponent = ParseInteger(rest[1..].TrimStart(' ', '\t'), out isWhole);
         if (!isWhole)
             problem = SqlError.TruncatedWrongValue;
         if (exponent > ulong.MaxValue || exponent < -(Int128)ulong.MaxValue)
@@ -61,11 +62,11 @@ internal static partial class NumberText
             : PlacePoint(sign, digits, integer.Length + short.CreateSaturating(exponent), ref problem);
     }
 
-    /// <summary>Returns the shortest digits that identify a number, without an exponent.</summary>
+    /// <summary>Returns the shortest digits that identify a number. Unlike MySQL, TiDB and TiKV write no exponent.</summary>
     public static string FormatPlain<T>(T value)
         where T : IFloatingPoint<T>
     {
-        // A double that is cast to FLOAT can overflow without an error.
+        // A double that is cast to FLOAT can overflow. This is TiDB's text: TiKV writes "inf", and MySQL fails.
         if (T.IsInfinity(value))
             return T.IsNegative(value) ? "-Inf" : "+Inf";
         var (sign, text) = (T.IsNegative(value) ? "-" : "", T.Abs(value).ToString("R", CultureInfo.InvariantCulture));
@@ -100,7 +101,7 @@ internal static partial class NumberText
     [GeneratedRegex("^[+-]?[0-9]+")]
     private static partial Regex IntegerPrefix();
 
-    [GeneratedRegex(@"^(?<number>[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)(?<exponent>[eE][+-]?[0-9]+)?)(?<nul>(?(exponent)|([eE][+-]?)?)\x00)?")]
+    [GeneratedRegex(@"^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?")]
     private static partial Regex RealPrefix();
 
     [GeneratedRegex(@"^[+-]?(?=\.?[0-9])(?<integer>[0-9]*)(\.(?<fraction>[0-9]*))?")]

@@ -9,7 +9,7 @@ namespace TiKvActors.Coprocessor.Types;
 /// </summary>
 /// <param name="Coefficient">The digits, with the fraction filled up to whole words.</param>
 /// <param name="Scale">The number of fractional digits.</param>
-/// <param name="DisplayScale">The number of fractional digits that a client sees, and a conversion to a double.</param>
+/// <param name="DisplayScale">The number of fractional digits that a client sees.</param>
 /// <param name="Width">The number of digits reserved before the point. It decides how many words are left for the fraction.</param>
 internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int DisplayScale, int Width) : IComparable<SqlDecimal>
 {
@@ -24,10 +24,10 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
 
     public int Sign => Coefficient.Sign;
 
-    /// <summary>The sign of a product that is too small to have any digits; otherwise 0. TiDB doesn't take it for zero.</summary>
-    public int UnderflowSign { get; private init; }
+    /// <summary>True for a negative product that is too small to have any digits. TiDB and TiKV keep its sign; MySQL doesn't.</summary>
+    public bool IsNegativeZero { get; private init; }
 
-    public bool IsNegative => Sign + UnderflowSign < 0;
+    public bool IsNegative => Sign < 0 || IsNegativeZero;
 
     public int FractionWords => WordsOf(Scale);
 
@@ -54,7 +54,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         return Of(sign * (_powers[integerDigits + scale] - 1), scale);
     }
 
-    public SqlDecimal Negate() => this with { Coefficient = -Coefficient, UnderflowSign = -UnderflowSign };
+    public SqlDecimal Negate() => this with { Coefficient = -Coefficient, IsNegativeZero = false };
 
     /// <exception cref="SqlException">The sum has too many digits.</exception>
     public SqlDecimal Add(SqlDecimal other) => Combine(other, isDifference: IsNegative != other.IsNegative);
@@ -79,7 +79,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         var scale = Math.Min(Math.Min(Scale + other.Scale, MaxScale + 1), words * WordDigits);
         var integerWords = Math.Max(Math.Sign(Width + other.Width), WordsOf(DigitsOf(product)) - words);
         var digits = Shift(product, WordsOf(scale) - words);
-        return new(digits, scale, displayScale, integerWords * WordDigits) { UnderflowSign = product.Sign - digits.Sign };
+        return new(digits, scale, displayScale, integerWords * WordDigits) { IsNegativeZero = product.Sign < 0 && digits.IsZero };
     }
 
     /// <param name="divisor">Not zero.</param>
@@ -133,7 +133,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         return IsNegative == other.IsNegative ? WithFractionWords(words).CompareTo(other.WithFractionWords(words)) : IsNegative ? -1 : 1;
     }
 
-    public double ToDouble() => double.Parse(Round(DisplayScale).ToString(), CultureInfo.InvariantCulture);
+    public double ToDouble() => double.Parse(ToString(), CultureInfo.InvariantCulture);
 
     public override string ToString()
     {

@@ -13,12 +13,11 @@ internal readonly record struct SqlDuration(long Nanoseconds)
 
     public long Microsecond => Math.Abs(Nanoseconds / 1000) % 1_000_000;
 
-    /// <summary>Rounds to a number of fractional digits. TiDB rounds halves up, also those of negative values.</summary>
+    /// <summary>Rounds to a number of fractional digits, half away from zero.</summary>
     public SqlDuration Round(int fsp)
     {
         var unit = (long)SqlDecimal.PowerOfTen(9 - fsp);
-        var (units, rest) = Math.DivRem(Nanoseconds + unit / 2, unit);
-        return new SqlDuration((rest < 0 ? units - 1 : units) * unit);
+        return new SqlDuration((Nanoseconds + Math.Sign(Nanoseconds) * unit / 2) / unit * unit);
     }
 
     /// <summary>Returns the digits as one number, such as 235959.5.</summary>

@@ -48,7 +48,7 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     public int DayNumber => NewYearOf(Year) + DayOfYear - 1;
 
-    // The calendar repeats after 400 years.
+    // The calendar repeats after 400 years. Here the year 0 is a leap year, as in TiDB and TiKV, but not in MySQL.
     public DayOfWeek DayOfWeek => new DateOnly(2000 + Year % 400, Month, 1).AddDays(Day - 1).DayOfWeek;
 
     public static SqlTime Unpack(long packed, SqlType type)

@@ -3,16 +3,32 @@ using System.Text;
 
 namespace TiKvActors.Coprocessor.Types;
 
-/// <summary>Reads the characters of strings that may not be valid UTF-8. Each invalid byte counts as one U+FFFD, as in TiDB.</summary>
+/// <summary>
+/// Reads the characters of strings that may not be valid UTF-8. Each invalid byte counts as one U+FFFD, as in TiDB. MySQL doesn't store
+/// such text, and most of TiKV's functions fail on it.
+/// </summary>
 internal static class Utf8Text
 {
     public const int Replacement = 0xFFFD;
 
+    /// <summary>Removes ASCII's white space from both ends.</summary>
+    public static string TrimAscii(string text) => text[Ascii.Trim(text)];
+
     /// <summary>Removes the first character from a text that isn't empty, and returns it.</summary>
     public static int Take(ref ReadOnlySpan<byte> text)
     {
-        text = text[(Rune.DecodeFromUtf8(text, out var rune, out var length) == OperationStatus.Done ? length : 1)..];
-        return rune.Value;
+        TryTake(ref text, out var character);
+        return character;
+    }
+
+    /// <summary>Removes the first character from a text that isn't empty.</summary>
+    /// <returns>False if it was an invalid byte. U+FFFD itself is a valid character.</returns>
+    public static bool TryTake(ref ReadOnlySpan<byte> text, out int character)
+    {
+        var isValid = Rune.DecodeFromUtf8(text, out var rune, out var length) == OperationStatus.Done;
+        text = text[(isValid ? length : 1)..];
+        character = rune.Value;
+        return isValid;
     }
 
     public static int Count(ReadOnlySpan<byte> text)

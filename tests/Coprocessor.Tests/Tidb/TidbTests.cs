@@ -108,6 +108,8 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         foreach (var (query, ours, requests) in pushed)
         {
             var (verdict, details) = await Verdict.OfAsync(query, ours, other => AskAsync(sql, settings, other));
+            if (verdict == Verdict.Differs && await MeetsDeviationAsync(query, requests))
+                verdict = Verdict.TidbDeviates;
             _counts[verdict] = _counts.GetValueOrDefault(verdict) + 1;
             if (details is not null)
                 print.WriteLine($"{verdict}: {random.Describe(query)}\n{details}");
@@ -115,6 +117,17 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
             if (IsRecording && (verdict == Verdict.Same || (verdict == Verdict.SameError && requests.Count == 1)))
                 await RecordAsync(query, requests);
         }
+    }
+
+    private async Task<bool> MeetsDeviationAsync(string query, List<Protocol.Coprocessorpb.Request> requests)
+    {
+        foreach (var request in requests.Where(request => request.Tp == Job.DagType))
+        {
+            if (await tidb.Wiretap.RecordAsync(query, request) is { } recorded && TidbDeviations.Affect(recorded))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Opens the connection again if TiDB has ended it, as it does after a panic in its own evaluation.</summary>

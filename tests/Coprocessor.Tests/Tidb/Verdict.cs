@@ -6,6 +6,7 @@ internal static class Verdict
     public const string Same = "same";
     public const string SameError = "same error";
     public const string Differs = "differs";
+    public const string TidbDeviates = "TiDB deviates from MySQL and TiKV";
 
     /// <param name="oracle">Runs a statement without push-down.</param>
     /// <returns>The verdict, and the answers if someone should look at them.</returns>
