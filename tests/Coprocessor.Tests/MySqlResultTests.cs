@@ -18,6 +18,9 @@ public sealed class MySqlResultTests
 
     private readonly Session _session = new(new DAGRequest { Flags = WarnOfTruncation });
 
+    [Fact]
+    public void Invalid_byte_does_not_match_other_texts() => Assert.True(Collation.Of(-45).Compare("alice"u8, [0xFF]) < 0);
+
     [Theory]
     [InlineData("alice", "\uFFFD", -1)]
     [InlineData("\uFFFD", "bob", 1)]

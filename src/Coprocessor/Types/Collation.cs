@@ -43,11 +43,10 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
         b = Trim(b);
         while (IsGeneral && !a.IsEmpty && !b.IsEmpty)
         {
-            // TiDB and TiKV end the comparison at an invalid byte, where index keys end, too. MySQL refuses such text.
-            if (!Utf8Text.TryTake(ref a, out var left) || !Utf8Text.TryTake(ref b, out var right))
-                return 0;
-            if (WeightOf(left) != WeightOf(right))
-                return WeightOf(left) - WeightOf(right);
+            // TiDB and TiKV end the comparison at an invalid byte, so such a text would match every row. MySQL refuses it.
+            var order = WeightOf(Take(ref a)) - WeightOf(Take(ref b));
+            if (order != 0)
+                return order;
         }
 
         return a.SequenceCompareTo(b);

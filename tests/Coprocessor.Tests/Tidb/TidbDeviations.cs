@@ -83,7 +83,8 @@ internal static class TidbDeviations
             || (Collation.Find(call.FieldType.Collate) is { IsGeneral: true } && arguments.Any(HasReplacementCharacter)),
     };
 
-    private static bool HasReplacementCharacter(Datum value) => value.Kind == Kind.String && value.Bytes.IndexOf("\uFFFD"u8) >= 0;
+    private static bool HasReplacementCharacter(Datum value) =>
+        value.Kind == Kind.String && System.Text.Encoding.UTF8.GetString(value.Bytes).Contains('\uFFFD');
 
     private static bool HasNul(Datum value) => value.Kind == Kind.Json
         ? value.Json.Type == JsonType.String && HasNul(value.Json.Bytes) : value.Kind == Kind.String && value.Bytes.Contains((byte)0);
