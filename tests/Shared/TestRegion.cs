@@ -9,7 +9,7 @@ using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Transactions.Commands;
 
-namespace TiKvActors.Transactions.Tests;
+namespace TiKvActors.Tests.Shared;
 
 /// <summary>Executes transactional commands one after the other, on rows in memory.</summary>
 internal sealed class TestRegion
@@ -23,13 +23,16 @@ internal sealed class TestRegion
     private readonly ClearedRanges _cleared = new(minKeys: 1);
     private ulong _applied;
 
-    public DataState State { get; private set; } = DataState.Empty;
+    public DataState State { get; set; } = DataState.Empty;
 
     /// <summary>The highest timestamp at which the region was read; null if it is not known.</summary>
     public ulong? HighestReadTs { get; set; } = 0;
 
     /// <summary>Changes the leader. The new one knows of earlier writes only that they are no newer than a timestamp.</summary>
     public void ChangeLeader(ulong issuedTs) => _known = new KnownWrites(_proposed = new ProposedWrites(Places), issuedTs);
+
+    /// <summary>Limits the next commands to the range of a region.</summary>
+    public void SetRange(Region region) => _region = new Region(_region) { StartKey = region.StartKey, EndKey = region.EndKey };
 
     public MvccReader Read(KnownLocks? locks = null) => new(new DataStateSnapshot(State)) { KnownWrites = _known, KnownLocks = locks };
 
