@@ -102,13 +102,13 @@ public sealed class JournalCopy
         {
             foreach (var run in Runs.Of(events, stored => stored.Bytes))
             {
-                await _target.Writer.WriteAsync(id, copied + 1, run[^1].SequenceNr, run).ConfigureAwait(false);
+                await _target.Writer.WriteAsync(id, copied, run[^1].SequenceNr, run).ConfigureAwait(false);
                 (copied, count) = (run[^1].SequenceNr, count + run.Length);
             }
         }
 
         if (copied < highest)
-            await _target.Writer.WriteAsync(id, copied + 1, highest, []).ConfigureAwait(false);
+            await _target.Writer.WriteAsync(id, copied, highest, []).ConfigureAwait(false);
         return count;
     }
 

@@ -1,12 +1,20 @@
 namespace TiKvActors.Persistence;
 
 /// <summary>
-/// Another incarnation of a persistent actor has written since this one recovered. Nothing was written, and Akka stops this incarnation.
+/// The stored state of a persistent actor has changed since it recovered, usually because another incarnation has written. Nothing was
+/// written or deleted. After a refused event, Akka stops the actor. After a refused snapshot or deletion, the actor should stop itself.
 /// </summary>
 public sealed class WriterFencedException : Exception
 {
-    internal WriterFencedException(string id, long attempted, long highest)
-        : base($"event {attempted} of \"{id}\" was refused, because another actor with this persistence id has reached event {highest}")
+    private WriterFencedException(string id, string reason)
+        : base($"a write of \"{id}\" was refused, because {reason}: this actor must recover again")
     {
     }
+
+    internal static WriterFencedException ByEvents(string id, long known, long highest) => new(id, highest > known
+        ? $"another actor with this persistence id has reached event {highest}, and this one only event {known}"
+        : $"the journal was set back from event {known} to event {highest}");
+
+    internal static WriterFencedException BySnapshots(string id) =>
+        new(id, "another actor with this persistence id has changed the snapshots");
 }

@@ -34,6 +34,11 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
 
     public Task DeleteAsync(long to) => AskAsync<DeleteMessagesSuccess>(actor => actor.DeleteMessages(to));
 
+    public Task DeleteSnapshotAsync(long sequenceNr) => AskAsync<DeleteSnapshotSuccess>(actor => actor.DeleteSnapshot(sequenceNr));
+
+    public Task DeleteSnapshotsAsync() =>
+        AskAsync<DeleteSnapshotsSuccess>(actor => actor.DeleteSnapshots(SnapshotSelectionCriteria.Latest));
+
     private Task<T> AskAsync<T>(Action<Puppet> command) => _actor.Ask<T>(command, Application.Patience);
 
     private sealed class Puppet : ReceivePersistentActor
@@ -50,6 +55,10 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
                 Caller = Sender;
                 command(this);
             });
+            Command<SaveSnapshotFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
+            Command<DeleteSnapshotFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
+            Command<DeleteSnapshotsFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
+            Command<DeleteMessagesFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
             CommandAny(answer => Caller.Tell(answer));
         }
 

@@ -42,7 +42,8 @@ public sealed class PersistenceTests(SharedCluster shared)
 
         await app.Entity("a").SaveSnapshotAsync("small");
         using var keys = await shared.Cluster.Client.Transactions.SnapshotAsync();
-        Assert.Equal(2, await keys.ScanPrefixAsync(options.KeyPrefix!).CountAsync());
+        // The head, the row and one chunk.
+        Assert.Equal(3, await keys.ScanPrefixAsync(options.KeyPrefix!).CountAsync());
     }
 
     [Fact]

@@ -72,7 +72,7 @@ internal sealed class PluginStore
             {
                 return await call().ConfigureAwait(false);
             }
-            catch (TikvException e) when (e.IsTransient && !_terminated.IsCompleted)
+            catch (TikvException e) when ((e.IsTransient || e is UndeterminedException) && !_terminated.IsCompleted)
             {
                 var (now, due) = (Environment.TickCount64, Volatile.Read(ref _nextWarning));
                 if (now >= due && Interlocked.CompareExchange(ref _nextWarning, now + WarningIntervalMs, due) == due)

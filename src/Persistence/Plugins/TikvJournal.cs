@@ -20,8 +20,27 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(CancellationToken cancellationToken = default) =>
         await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
 
-    public override Task<long> ReadHighestSequenceNrAsync(string persistenceId, long fromSequenceNr, CancellationToken cancellationToken) =>
-        _queues.RunAsync(persistenceId, () => Store.ReadHeadAsync(persistenceId, cancellationToken));
+    public override Task<long> ReadHighestSequenceNrAsync(string persistenceId, long fromSequenceNr, CancellationToken cancellationToken)
+    {
+        var sender = Incarnation.Of(Sender, persistenceId);
+        return _queues.RunAsync(persistenceId, async () =>
+        {
+            var highest = await Store.ReadHeadAsync(persistenceId, cancellationToken).ConfigureAwait(false);
+            sender?.HighestSequenceNr = highest;
+            sender?.Journal = this;
+            return highest;
+        });
+    }
+
+    /// <summary>Returns the entity's highest sequence number after the writes that have begun. Thread-safe.</summary>
+    /// <exception cref="WriterFencedException">The incarnation knows another number.</exception>
+    public Task<long> CheckFenceAsync(string id, Incarnation? incarnation, CancellationToken cancellationToken) =>
+        _queues.RunAsync(id, async () =>
+        {
+            var highest = await Store.Events.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false);
+            var known = incarnation?.HighestSequenceNr ?? highest;
+            return known == highest ? highest : throw WriterFencedException.ByEvents(id, known, highest);
+        });
 
     public override async Task ReplayMessagesAsync(
         IActorContext context, string persistenceId, long fromSequenceNr, long toSequenceNr, long max,
@@ -44,25 +63,29 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         var codec = Store.Codec;
         var writes = messages.Select(write => Convert(write, codec)).ToList();
         var entities = writes.GroupBy(write => write.Source.PersistenceId);
-        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => WriteAsync(own.Key, own)))).ConfigureAwait(false);
+        var sender = Sender;
+        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => WriteAsync(own.Key, sender, own)))).ConfigureAwait(false);
         return writes.Exists(write => write.Rejection is not null) ? writes.Select(write => write.Rejection).ToImmutableList() : null;
     }
 
     protected override async Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
     {
         // Only this read takes a turn, so that a long deletion delays no write.
-        var highest = await _queues.RunAsync(persistenceId, () => Store.Events.ReadHeadAsync(persistenceId, cancellationToken))
-            .ConfigureAwait(false);
+        var highest = await CheckFenceAsync(persistenceId, Incarnation.Of(Sender, persistenceId), cancellationToken).ConfigureAwait(false);
         await Store.Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> at once.</summary>
-    private async Task WriteAsync(string id, IEnumerable<Converted> writes)
+    private async Task WriteAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
     {
+        var incarnation = Incarnation.Of(sender, id);
         foreach (var run in Runs.Of(writes, write => write.Events.Sum(stored => stored.Bytes)))
         {
-            var (first, last) = (run[0].Source.LowestSequenceNr, run[^1].Source.HighestSequenceNr);
-            await Store.Writer.WriteAsync(id, first, last, [.. run.SelectMany(write => write.Events)]).ConfigureAwait(false);
+            // An actor skips numbers if it has recovered from a snapshot that is ahead of its journal.
+            var previous = incarnation?.HighestSequenceNr ?? run[0].Source.LowestSequenceNr - 1;
+            var last = run[^1].Source.HighestSequenceNr;
+            await Store.Writer.WriteAsync(id, previous, last, [.. run.SelectMany(write => write.Events)]).ConfigureAwait(false);
+            incarnation?.HighestSequenceNr = last;
         }
     }
 

@@ -10,6 +10,7 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 {
     private readonly Lazy<PluginStore> _store = PluginStore.Defer(Context.System, config);
     private readonly EntityQueues _queues = new();
+    private SnapshotMetadata? _failedSave;
 
     private PluginStore Store => _store.Value;
 
@@ -19,8 +20,10 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     protected override async Task<SelectedSnapshot?> LoadAsync(
         string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken)
     {
+        var fence = Incarnation.Of(Sender, persistenceId)?.Snapshots;
         var found = await _queues.RunAsync(persistenceId, () => Store.RetryAsync(
-            () => Store.Snapshots.LoadAsync(persistenceId, RangeOf(criteria), cancellationToken), cancellationToken)).ConfigureAwait(false);
+            () => Store.Snapshots.LoadAsync(persistenceId, RangeOf(criteria), fence, cancellationToken), cancellationToken))
+            .ConfigureAwait(false);
         if (found is null)
             return null;
         var metadata = new SnapshotMetadata(persistenceId, found.SequenceNr, new DateTime(found.Timestamp, DateTimeKind.Utc));
@@ -31,12 +34,22 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     {
         var id = metadata.PersistenceId;
         var stored = new StoredSnapshot(metadata.SequenceNr, TicksOf(metadata.Timestamp), Store.Codec.Serialize(snapshot));
-        await _queues.RunAsync(id, () => Store.Snapshots.SaveAsync(id, stored, cancellationToken)).ConfigureAwait(false);
+        await ChangeAsync(
+            id, stored.SequenceNr, fence => Store.Snapshots.SaveAsync(id, stored, fence, cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
     }
 
-    /// <remarks>Akka also calls this after a failed save. A timestamp must match, so that the earlier snapshot survives that.</remarks>
+    protected override bool ReceivePluginInternal(object message)
+    {
+        _failedSave = (message as SaveSnapshotFailure)?.Metadata;
+        return false;
+    }
+
     protected override Task DeleteAsync(SnapshotMetadata metadata, CancellationToken cancellationToken)
     {
+        // Akka cleans up after a failed save. But saves are atomic, and one whose answer was lost may have replaced the only snapshot.
+        if (ReferenceEquals(metadata, _failedSave))
+            return Task.CompletedTask;
         var (number, time) = (metadata.SequenceNr, metadata.Timestamp);
         var criteria = time == DateTime.MinValue || time == DateTime.MaxValue
             ? new SnapshotSelectionCriteria(number, DateTime.MaxValue, number)
@@ -45,7 +58,23 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     }
 
     protected override Task DeleteAsync(string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken) =>
-        _queues.RunAsync(persistenceId, () => Store.Snapshots.DeleteAsync(persistenceId, RangeOf(criteria), cancellationToken));
+        ChangeAsync(
+            persistenceId, sequenceNr: 0, fence => Store.Snapshots.DeleteAsync(persistenceId, RangeOf(criteria), fence, cancellationToken),
+            cancellationToken);
+
+    /// <summary>Changes snapshots, unless the sender has missed an event. The change itself checks for missed snapshots.</summary>
+    /// <param name="sequenceNr">A sequence number that the sender has reached.</param>
+    private Task ChangeAsync(string id, long sequenceNr, Func<SnapshotFence?, Task> change, CancellationToken cancellationToken)
+    {
+        var sender = Incarnation.Of(Sender, id);
+        return _queues.RunAsync(id, async () =>
+        {
+            if (sender?.Journal is { } journal)
+                sequenceNr = await journal.CheckFenceAsync(id, sender, cancellationToken).ConfigureAwait(false);
+            sender?.Snapshots.NoteSequenceNr(sequenceNr);
+            await change(sender?.Snapshots).ConfigureAwait(false);
+        });
+    }
 
     private static SnapshotRange RangeOf(SnapshotSelectionCriteria criteria) =>
         new(criteria.MinSequenceNr, criteria.MaxSequenceNr, TicksOf(criteria.MinTimestamp ?? default), TicksOf(criteria.MaxTimeStamp));

@@ -24,15 +24,12 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
     private int _running;
 
     /// <summary>Writes events atomically, and makes <paramref name="last"/> the entity's highest sequence number.</summary>
-    /// <param name="first">
-    /// The first of the sequence numbers that the entity has used. They include those of rejected events. Otherwise a stale incarnation
-    /// could get past the fence by skipping a number.
-    /// </param>
-    /// <exception cref="WriterFencedException">The entity has reached <paramref name="first"/> already; nothing was written.</exception>
+    /// <param name="previous">The entity's highest sequence number, as the writer knows it.</param>
+    /// <exception cref="WriterFencedException">The entity has another highest sequence number; nothing was written.</exception>
     /// <exception cref="TikvException">The transaction has failed, or its outcome is unknown.</exception>
-    public Task WriteAsync(string id, long first, long last, IReadOnlyList<StoredEvent> events)
+    public Task WriteAsync(string id, long previous, long last, IReadOnlyList<StoredEvent> events)
     {
-        var write = new Write(id, keys.Head(id), first, last, events);
+        var write = new Write(id, keys.Head(id), previous, last, events);
         Enqueue(write);
         while (TakeBatch() is { } batch)
             _ = RunBatchesAsync(batch);
@@ -117,16 +114,16 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
         return heads;
     }
 
-    private sealed record Write(string Id, byte[] HeadKey, long First, long Last, IReadOnlyList<StoredEvent> Events)
+    private sealed record Write(string Id, byte[] HeadKey, long Previous, long Last, IReadOnlyList<StoredEvent> Events)
     {
         public TaskCompletionSource Done { get; } = new();
 
-        public bool IsFencedBy(long head) => head >= First;
+        public bool IsFencedBy(long head) => head != Previous;
 
         public void Complete(long head)
         {
             if (IsFencedBy(head))
-                Done.SetException(new WriterFencedException(Id, First, head));
+                Done.SetException(WriterFencedException.ByEvents(Id, Previous, head));
             else
                 Done.SetResult();
         }

@@ -29,6 +29,8 @@ internal sealed class KeyLayout(TikvBytes prefix)
 
     public byte[] Snapshot(string id, long sequenceNr) => Key('s', id, 's', sequenceNr);
 
+    public byte[] SnapshotHead(string id) => Key('s', id, 'h');
+
     public byte[] Chunk(string id, long sequenceNr, int chunk) => Key('s', id, 'c', sequenceNr, chunk);
 
     /// <param name="lastOffset">The offset of the page's last pointer. So a scan from any offset begins with the page that has it.</param>

@@ -16,7 +16,9 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
 
     /// <summary>Saves a snapshot in place of the one with the same sequence number.</summary>
     /// <exception cref="TxnTooLargeException">The snapshot exceeds <see cref="TikvClientOptions.MaxTransactionBytes"/>.</exception>
-    public Task SaveAsync(string id, StoredSnapshot snapshot, CancellationToken cancellationToken) => transactions.RunAsync(
+    /// <inheritdoc cref="ChangeAsync"/>
+    public Task SaveAsync(string id, StoredSnapshot snapshot, SnapshotFence? fence, CancellationToken cancellationToken) => ChangeAsync(
+        id, fence,
         async transaction =>
         {
             var (sequenceNr, timestamp, payload) = snapshot;
@@ -31,15 +33,17 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
 
             await transaction.PutAsync(keys.Snapshot(id, sequenceNr), row.ToByteArray()).ConfigureAwait(false);
         },
-        cancellationToken: cancellationToken);
+        cancellationToken);
 
     /// <returns>The snapshot with the highest sequence number in the range; null if there is none.</returns>
-    public async Task<StoredSnapshot?> LoadAsync(string id, SnapshotRange range, CancellationToken cancellationToken)
+    public async Task<StoredSnapshot?> LoadAsync(string id, SnapshotRange range, SnapshotFence? fence, CancellationToken cancellationToken)
     {
         using var view = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        fence?.NoteLoad(await ReadHeadAsync(view, id, cancellationToken).ConfigureAwait(false));
         var (sequenceNr, row) = await Find(view, id, range, cancellationToken).FirstOrDefaultAsync(cancellationToken).ConfigureAwait(false);
         if (row is null)
             return null;
+        fence?.NoteSequenceNr(sequenceNr);
         using var data = new MemoryStream();
         for (var i = 0; i < row.Chunks; i++)
         {
@@ -51,8 +55,29 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         return new StoredSnapshot(sequenceNr, row.Timestamp, row.Payload);
     }
 
-    public Task DeleteAsync(string id, SnapshotRange range, CancellationToken cancellationToken) =>
-        transactions.RunAsync(transaction => DeleteAsync(transaction, id, range, cancellationToken), null, cancellationToken);
+    /// <summary>Deletes the snapshots in a range.</summary>
+    /// <inheritdoc cref="ChangeAsync"/>
+    public Task DeleteAsync(string id, SnapshotRange range, SnapshotFence? fence, CancellationToken cancellationToken) =>
+        ChangeAsync(id, fence, transaction => DeleteAsync(transaction, id, range, cancellationToken), cancellationToken);
+
+    /// <param name="fence">Null for a caller that is no incarnation of the entity.</param>
+    /// <exception cref="WriterFencedException">The incarnation is stale; nothing has changed.</exception>
+    private Task ChangeAsync(string id, SnapshotFence? fence, Func<ITransaction, Task> change, CancellationToken cancellationToken) =>
+        transactions.RunAsync(
+            async transaction =>
+            {
+                await change(transaction).ConfigureAwait(false);
+                if (fence is null || transaction.PrimaryKey is null)
+                    return;
+                if (!fence.Admits(await ReadHeadAsync(transaction, id, cancellationToken).ConfigureAwait(false)))
+                    throw WriterFencedException.BySnapshots(id);
+                var head = fence.NextHead(transaction.StartTimestamp);
+                await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray()).ConfigureAwait(false);
+            },
+            cancellationToken: cancellationToken);
+
+    private async Task<SnapshotHead> ReadHeadAsync(IKeyReader reader, string id, CancellationToken cancellationToken) =>
+        SnapshotHead.Parser.ParseFrom(await reader.GetAsync(keys.SnapshotHead(id), cancellationToken).ConfigureAwait(false) ?? []);
 
     private async Task DeleteAsync(ITransaction transaction, string id, SnapshotRange range, CancellationToken cancellationToken)
     {

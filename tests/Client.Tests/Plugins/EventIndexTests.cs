@@ -41,7 +41,9 @@ public sealed class EventIndexTests
             while (await RetryAsync(() => process.Events.ReadHeadAsync(id, default)) + 1 is var next and <= length)
             {
                 var failure = await Record.ExceptionAsync(() => process.WriteAsync(id, next));
-                Assert.True(failure is null or WriterFencedException or TikvException { IsTransient: true }, $"{failure}");
+                Assert.True(
+                    failure is null or UndeterminedException or WriterFencedException or TikvException { IsTransient: true },
+                    $"{failure}");
                 Assert.True(failure is not null || acknowledged.Add((id, next)), "two incarnations have written the same event");
                 await Task.Delay(TimeSpan.FromMilliseconds(random.Next(30_000)), _time);
             }
@@ -126,7 +128,7 @@ public sealed class EventIndexTests
         {
             return await call();
         }
-        catch (TikvException e) when (e.IsTransient)
+        catch (TikvException e) when (e.IsTransient || e is UndeterminedException)
         {
             return await RetryAsync(call);
         }
@@ -141,6 +143,6 @@ public sealed class EventIndexTests
 
     private sealed record Process(EventTable Events, EventIndexes Indexes, EventWriter Writer)
     {
-        public Task WriteAsync(string id, long n) => Writer.WriteAsync(id, n, n, [new(n, new EventRow { Tags = { _tag.Tag } })]);
+        public Task WriteAsync(string id, long n) => Writer.WriteAsync(id, n - 1, n, [new(n, new EventRow { Tags = { _tag.Tag } })]);
     }
 }

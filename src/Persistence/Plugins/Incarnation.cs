@@ -1,0 +1,28 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using Akka.Actor;
+using TiKvActors.Persistence.Rows;
+
+namespace TiKvActors.Persistence.Plugins;
+
+/// <summary>
+/// What one actor has seen of the stored state of a persistence id. Akka's requests for snapshots and deletions don't say that, so the
+/// plugins remember it for their senders. Each plugin uses its properties only in a turn of its <see cref="EntityQueues"/>.
+/// </summary>
+internal sealed class Incarnation
+{
+    private static readonly ConditionalWeakTable<IActorRef, ConcurrentDictionary<string, Incarnation>> _byActor = [];
+
+    /// <summary>The journal from which the actor has recovered; null if that is another plugin.</summary>
+    public TikvJournal? Journal { get; set; }
+
+    /// <summary>The highest sequence number that the actor has recovered from <see cref="Journal"/> or written there.</summary>
+    public long? HighestSequenceNr { get; set; }
+
+    public SnapshotFence Snapshots { get; } = new();
+
+    /// <returns>Null unless the sender is an actor of this process. The sender of a tool's <c>Ask</c> has no state to be stale.</returns>
+    public static Incarnation? Of(IActorRef sender, string id) => sender is ActorRefWithCell
+        ? _byActor.GetOrAdd(sender, _ => new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(id, _ => new Incarnation())
+        : null;
+}
