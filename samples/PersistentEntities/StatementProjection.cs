@@ -25,7 +25,7 @@ internal sealed class StatementProjection(ActorSystem system, ITikvClient tikv, 
             {
                 await locks.CreateElection("statements").RunAsync((_, token) => ProjectAsync(token), stoppingToken);
             }
-            catch (TikvException e) when (e.IsTransient)
+            catch (TikvException e) when (e.IsTransient || e is UndeterminedException)
             {
                 log.LogWarning("The projection starts again from its stored offset: {Reason}", e.Message);
             }

@@ -53,14 +53,14 @@ public sealed class TikvCache : IBufferDistributedCache
         var entry = new byte[Expiry.Bytes + value.Length];
         expiry.Write(entry);
         value.CopyTo(entry.AsSpan(Expiry.Bytes));
-        return new ValueTask(_raw.PutAsync(RawKey(key), entry, expiry.Ttl(Now), token));
+        return new ValueTask(AwaitWriteAsync(_raw.PutAsync(RawKey(key), entry, expiry.Ttl(Now), token), token));
     }
 
     /// <inheritdoc/>
     public Task RefreshAsync(string key, CancellationToken token = default) => ReadAndRefreshAsync(key, token);
 
     /// <inheritdoc/>
-    public Task RemoveAsync(string key, CancellationToken token = default) => _raw.DeleteAsync(RawKey(key), token);
+    public Task RemoveAsync(string key, CancellationToken token = default) => AwaitWriteAsync(_raw.DeleteAsync(RawKey(key), token), token);
 
 #pragma warning disable VSTHRD002 // The interface has blocking calls. No await here returns to the caller's synchronization context.
     /// <inheritdoc/>
@@ -83,6 +83,19 @@ public sealed class TikvCache : IBufferDistributedCache
     /// <inheritdoc/>
     public void Remove(string key) => RemoveAsync(key).GetAwaiter().GetResult();
 #pragma warning restore VSTHRD002
+
+    /// <summary>Reports a cancelled write as the users of <see cref="IDistributedCache"/> expect it, even if it was sent.</summary>
+    private static async Task AwaitWriteAsync(Task write, CancellationToken token)
+    {
+        try
+        {
+            await write.ConfigureAwait(false);
+        }
+        catch (UndeterminedException e) when (token.IsCancellationRequested)
+        {
+            throw new OperationCanceledException(e.Message, e, token);
+        }
+    }
 
     /// <summary>Reads an entry, and moves its sliding expiry. That is a compare-and-swap, so it undoes no other write.</summary>
     /// <returns>The expiry and the value; null if the entry is absent or has expired.</returns>

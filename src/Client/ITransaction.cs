@@ -2,11 +2,16 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// A transaction with snapshot isolation. It reads its own writes and a snapshot, and writes everything or nothing. It fails with a
-/// conflict if another transaction has, since the snapshot, written a key that this one writes or locks. Not thread-safe: make one call at
-/// a time. Disposing of the transaction without a commit rolls it back.
+/// conflict if another transaction has, since the snapshot, written a key that this one writes or locks. Disposing of the
+/// transaction without a commit rolls it back.
 /// <para>
 /// Its reads return a key as the transaction has written or locked it, and any other key from its snapshot. They fail like those of an
-/// <see cref="ISnapshot"/>. A scan may miss the writes that the transaction makes while the scan runs.
+/// <see cref="ISnapshot"/>. A scan does not show the writes that the transaction makes after the enumeration has begun.
+/// </para>
+/// <para>
+/// Thread-safe. Calls may run at the same time, and take effect in the order in which they were made. In a pessimistic transaction, a call
+/// first waits for the locks of earlier calls, for up to <see cref="TikvClientOptions.CallTimeout"/>. Await all calls before a commit or a
+/// savepoint. Calls that are still running at a rollback or at the disposal fail with an <see cref="InvalidOperationException"/>.
 /// </para>
 /// </summary>
 public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
@@ -17,7 +22,7 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// </summary>
     ulong StartTimestamp { get; }
 
-    /// <summary>The commit timestamp. Null until the transaction is committed, and if it wrote nothing.</summary>
+    /// <summary>The commit timestamp. Null until the transaction is committed, and if it has written and locked nothing.</summary>
     ulong? CommitTimestamp { get; }
 
     /// <summary>
@@ -49,7 +54,8 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// <summary>
     /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR UPDATE in SQL. A
     /// pessimistic transaction locks the keys now and reads their latest values, which may be newer than its snapshot; its later reads
-    /// return these values, too. An optimistic transaction reads its snapshot, and its commit fails if one of the keys has changed since.
+    /// return these values, too. But if it has already read or scanned a key that has changed since, there is a conflict.
+    /// An optimistic transaction reads its snapshot, and its commit fails if one of the keys has changed since.
     /// </summary>
     /// <param name="wait">
     /// How long to wait for the locks of other transactions. 0: not at all. Null: up to <see cref="TikvClientOptions.CallTimeout"/>.
@@ -60,7 +66,7 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// Another transaction held one of the keys for too long. This call has locked none of them.
     /// </exception>
     /// <exception cref="TxnRetryableException">
-    /// The keys could not be locked, for example because of a deadlock. The transaction is rolled back.
+    /// The keys could not be locked, because of a deadlock or a conflict. The transaction is rolled back.
     /// </exception>
     Task<IReadOnlyList<byte[]?>> LockAsync(
         IReadOnlyList<TikvBytes> keys, TimeSpan? wait = null, CancellationToken cancellationToken = default);
@@ -72,11 +78,15 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the commit fails.
+    /// A commit that is cancelled after it was sent finds out its outcome, for up to <see cref="TikvClientOptions.AttemptTimeout"/>. It
+    /// succeeds if the cancellation came too late.
     /// </summary>
+    /// <exception cref="OperationCanceledException">Nothing was written.</exception>
+    /// <exception cref="InvalidOperationException">The transaction had ended, or its calls are running and it is rolled back.</exception>
     /// <exception cref="TxnRetryableException">Nothing was written; run the transaction again.</exception>
     /// <exception cref="KeyExistsException">Nothing was written.</exception>
     /// <exception cref="DeadlineExceededException">Nothing was written.</exception>
-    /// <exception cref="UndeterminedException">
+    /// <exception cref="CommitUndeterminedException">
     /// It is unknown whether everything was written or nothing. An answer was lost, and the client could not find out the outcome: the
     /// store that knows it is unavailable, or the transaction is so old that garbage collection may have removed its records.
     /// </exception>
@@ -92,17 +102,20 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default);
 
     /// <summary>Rolls the transaction back, unless it has ended. Its locks are released in the background.</summary>
+    /// <exception cref="InvalidOperationException">The commit is running, and goes on.</exception>
     void RollBack();
 
     /// <summary>Marks the present state of the transaction's writes, so that <see cref="RollBackTo"/> can undo later ones.</summary>
+    /// <exception cref="InvalidOperationException">Calls of the transaction are running.</exception>
     Savepoint SetSavepoint();
 
     /// <summary>
-    /// Undoes all writes since the savepoint. The savepoint can be used again. A pessimistic transaction keeps its locks. An optimistic
-    /// transaction keeps only the lock of its <see cref="PrimaryKey"/>. The snapshot does not change.
+    /// Undoes all writes since the savepoint. The savepoint can be used again. The transaction keeps its locks, and its
+    /// <see cref="PrimaryKey"/> stays locked. The snapshot does not change.
     /// </summary>
     /// <exception cref="ArgumentException">
     /// The savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint.
     /// </exception>
+    /// <exception cref="InvalidOperationException">Calls of the transaction are running.</exception>
     void RollBackTo(Savepoint savepoint);
 }

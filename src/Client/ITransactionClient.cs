@@ -9,16 +9,18 @@ public interface ITransactionClient
 {
     /// <summary>
     /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with others, it runs again
-    /// with a new snapshot, until the call timeout is over. It does not run again if <paramref name="options"/> set its start timestamp.
+    /// with a new snapshot, until the call timeout is over.
     /// Transactions of this client that have conflicted over the same key run one after the other.
     /// <para>
     /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may commit or roll back
-    /// by itself. After a commit, or if the outcome of a commit is unknown, it does not run again.
+    /// by itself. After a commit, or if the outcome of a commit is unknown, it does not run again. An error that has ended the
+    /// transaction counts even if the body has caught it.
     /// </para>
     /// </summary>
     /// <returns>The result of the run that was committed.</returns>
     /// <exception cref="TxnRetryableException">The call timeout is over. This is the error of the last run.</exception>
-    /// <exception cref="UndeterminedException">
+    /// <exception cref="OperationCanceledException">Nothing was written, unless the body itself has committed before.</exception>
+    /// <exception cref="CommitUndeterminedException">
     /// Everything was written, or nothing. The transaction does not run again, because it might then be written twice.
     /// </exception>
     Task<T> RunAsync<T>(
@@ -49,12 +51,12 @@ public interface ITransactionClient
     Task<ISnapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellationToken = default);
 
     /// <summary>Returns a snapshot of the state at a timestamp.</summary>
-    /// <param name="timestamp">A timestamp that PD has already issued.</param>
+    /// <param name="timestamp">A timestamp that PD has already issued. Reads refuse a later one.</param>
     ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null);
 
     /// <summary>
-    /// Returns a view whose reads never wait for locks. Each read returns the latest committed values, so two reads may see different
-    /// states (isolation level read committed).
+    /// Returns a view that takes a new snapshot for each read. So each read returns the latest committed values, and two reads may see
+    /// different states (isolation level read committed).
     /// </summary>
     ISnapshot ReadCommitted();
 

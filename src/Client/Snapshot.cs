@@ -15,7 +15,6 @@ internal sealed class Snapshot : ISnapshot
 
     private readonly TxnCluster _cluster;
     private readonly SnapshotOptions _options;
-    private readonly IsolationLevel _isolation;
     private readonly PassedLocks _passed = new();
     private ulong _timestamp;
 
@@ -23,8 +22,15 @@ internal sealed class Snapshot : ISnapshot
     /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the transaction that owns
     /// the snapshot releases it.
     /// </param>
-    internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null, IsolationLevel isolation = IsolationLevel.Si) =>
-        (_cluster, _timestamp, _options, _isolation) = (cluster, timestamp, options ?? new SnapshotOptions(), isolation);
+    internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null)
+    {
+        _cluster = cluster;
+        _timestamp = timestamp;
+        _options = options ?? new SnapshotOptions();
+    }
+
+    /// <summary>True if the timestamp is from the application, so that PD may not have reached it.</summary>
+    internal bool ChecksTimestamp { get; init; }
 
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 
@@ -89,6 +95,8 @@ internal sealed class Snapshot : ISnapshot
     /// <returns>The timestamp of the snapshot.</returns>
     internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
     {
+        if (ChecksTimestamp)
+            await _cluster.CheckIssuedAsync(Timestamp, call).ConfigureAwait(false);
         if (Timestamp != 0)
             return Timestamp;
         var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
@@ -173,7 +181,6 @@ internal sealed class Snapshot : ISnapshot
         _cluster.SafePoints.Read(Timestamp);
         var context = _cluster.Router.NewContext();
         _passed.AddTo(context);
-        context.IsolationLevel = _isolation;
         return context;
     }
 }

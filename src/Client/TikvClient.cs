@@ -11,8 +11,8 @@ namespace TiKvActors.Client;
 /// <para>
 /// The client connects at its first call. If that fails, the call throws a <see cref="ConnectionFailedException"/>, and the next call tries
 /// again. Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A cancelled call throws an
-/// <see cref="OperationCanceledException"/>. Its inner exception is an <see cref="UndeterminedException"/> if the call was a write that may
-/// have happened.
+/// <see cref="OperationCanceledException"/> if it had no effect, and an <see cref="UndeterminedException"/> if it may have written. Only a
+/// raw batch or range deletion, which is not atomic, may be done in part after any error.
 /// </para>
 /// </summary>
 /// <example>

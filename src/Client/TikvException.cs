@@ -4,11 +4,10 @@ namespace TiKvActors.Client;
 public abstract class TikvException(string message, Exception? inner = null) : Exception(message, inner)
 {
     /// <summary>
-    /// True if the same call may succeed later: the cluster was unavailable or busy, or transactions were in conflict. This includes
-    /// <see cref="UndeterminedException"/>, after which only an idempotent call is safe to repeat.
+    /// True if the same call may succeed later, and is safe to repeat: the cluster was unavailable or busy, or transactions were in
+    /// conflict. False for an <see cref="UndeterminedException"/>, because a repetition could write twice.
     /// </summary>
-    public bool IsTransient =>
-        this is ConnectionFailedException or DeadlineExceededException or TxnRetryableException or UndeterminedException;
+    public bool IsTransient => this is ConnectionFailedException or DeadlineExceededException or TxnRetryableException;
 }
 
 /// <summary>The arguments are invalid; nothing was sent. The message names the argument and its limit.</summary>
@@ -51,8 +50,9 @@ public sealed class ClusterNotReadyException(string message, Exception? inner = 
 
 /// <summary>
 /// The outcome of a write is unknown: it may have happened, may still happen, or may never happen. Read the key before deciding what to do.
+/// A write that is cancelled after it was sent throws this, too. A commit throws a <see cref="CommitUndeterminedException"/>.
 /// </summary>
-public sealed class UndeterminedException(string message, Exception? inner = null) : TikvException(message, inner);
+public class UndeterminedException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>
 /// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, or the cursor is from

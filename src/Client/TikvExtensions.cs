@@ -75,6 +75,13 @@ public static class TikvExtensions
         this ITransaction transaction, TikvBytes key, T value, CancellationToken cancellationToken = default) =>
         transaction.InsertAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
 
+    /// <summary>Returns the outcome of an undetermined commit. The answer is final. A failed call may be repeated.</summary>
+    /// <param name="transactions">The client that has run the transaction, or another one of the same keyspace.</param>
+    /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>
+    public static Task<ulong?> FindOutcomeAsync(
+        this ITransactionClient transactions, CommitUndeterminedException commit, CancellationToken cancellationToken = default) =>
+        transactions.FindOutcomeAsync(commit.StartTimestamp, commit.PrimaryKey, cancellationToken);
+
     private static async Task<string?> GetAndDecodeAsync(IKeyReader reader, TikvBytes key, CancellationToken cancellationToken) =>
         await reader.GetAsync(key, cancellationToken).ConfigureAwait(false) is { } value ? Encoding.UTF8.GetString(value) : null;
 }

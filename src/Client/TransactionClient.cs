@@ -1,5 +1,5 @@
+using Google.Protobuf;
 using TiKvActors.Client.Transactions;
-using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
 namespace TiKvActors.Client;
@@ -20,43 +20,43 @@ internal sealed class TransactionClient : ITransactionClient
         options ??= new TransactionOptions();
         ArgumentOutOfRangeException.ThrowIfZero(options.StartTimestamp ?? 1, nameof(options.StartTimestamp));
         var call = await _cluster.StartReadAsync(new Operation("starting a transaction"), cancellationToken).ConfigureAwait(false);
-        // The TTL of locks is computed from PD's time, so the client must know that time before the transaction locks a key.
-        var now = options.StartTimestamp is null
-            ? await _cluster.TimestampAsync(call).ConfigureAwait(false)
-            : await _cluster.ApproximateNowAsync(call).ConfigureAwait(false);
-        return new Transaction(_cluster, options.StartTimestamp ?? now, options.Pessimistic);
+        var startTs = options.StartTimestamp ?? await _cluster.TimestampAsync(call).ConfigureAwait(false);
+        await _cluster.CheckIssuedAsync(startTs, call).ConfigureAwait(false);
+        return new Transaction(_cluster, startTs, options);
     }
 
     public Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default) =>
         SnapshotAsync(new SnapshotOptions(), cancellationToken);
 
     public Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync("txn.snapshot", async () =>
+        _cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
             var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
-            return SnapshotAt(await _cluster.TimestampAsync(call).ConfigureAwait(false), options);
+            return new Snapshot(_cluster, await _cluster.TimestampAsync(call).ConfigureAwait(false), options);
         });
 
     public Task<ISnapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync("txn.snapshot", async () =>
+        _cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
             var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
-            return SnapshotAt(await _cluster.PastTimestampAsync(age, call).ConfigureAwait(false), new SnapshotOptions { StaleRead = true });
+            var past = await _cluster.PastTimestampAsync(age, call).ConfigureAwait(false);
+            return new Snapshot(_cluster, past, new SnapshotOptions { StaleRead = true });
         });
 
     public ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null)
     {
         ArgumentOutOfRangeException.ThrowIfZero(timestamp);
-        return new Snapshot(_cluster, timestamp, options);
+        return new Snapshot(_cluster, timestamp, options) { ChecksTimestamp = true };
     }
 
-    public ISnapshot ReadCommitted() => new Snapshot(_cluster, ulong.MaxValue, isolation: IsolationLevel.Rc);
+    public ISnapshot ReadCommitted() => new LatestSnapshot(this, _cluster.Options.Serializer);
 
     public Task<ulong?> FindOutcomeAsync(
         ulong startTimestamp, TikvBytes primaryKey, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
         {
+            ArgumentOutOfRangeException.ThrowIfZero(startTimestamp);
             var call = await _cluster.StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken)
                 .ConfigureAwait(false);
             var status = await _cluster.Locks.DecideAsync(call, _cluster.RequestKey(primaryKey), startTimestamp).ConfigureAwait(false);
@@ -80,7 +80,7 @@ internal sealed class TransactionClient : ITransactionClient
     {
         ArgumentNullException.ThrowIfNull(body);
         var call = await _cluster.StartReadAsync(new Operation("transaction"), cancellationToken).ConfigureAwait(false);
-        ConflictQueues.Turn? turn = null;
+        TurnQueues<ByteString>.Turn? turn = null;
         try
         {
             while (true)
@@ -91,19 +91,16 @@ internal sealed class TransactionClient : ITransactionClient
                 {
                     // Without a start timestamp, most transactions that only write need a single timestamp from PD.
                     await using var transaction = options is null or { Pessimistic: false, StartTimestamp: null }
-                        ? new Transaction(_cluster, 0, pessimistic: false)
+                        ? new Transaction(_cluster, 0, options)
                         : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
                     run = transaction;
                     var result = await body(transaction).ConfigureAwait(false);
-                    transaction.ThrowIfFailed();
-                    if (transaction.IsOpen && turn is null && options?.StartTimestamp is null)
+                    if (turn is null)
                         transaction.YieldToWaitingTransactions();
-                    if (transaction.IsOpen)
-                        await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+                    await transaction.CompleteAsync(cancellationToken).ConfigureAwait(false);
                     return result;
                 }
-                catch (TxnRetryableException e) when (
-                    run is not { MayBeCommitted: true } && options?.StartTimestamp is null && call.Remaining > TimeSpan.Zero)
+                catch (TxnRetryableException e) when (run is not { MayBeCommitted: true } && call.Remaining > TimeSpan.Zero)
                 {
                     failure = e;
                     _cluster.Telemetry.NoteRetry(new Operation("transaction"), "Conflict", e.Message);

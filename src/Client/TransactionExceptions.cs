@@ -44,6 +44,20 @@ public sealed class TxnAbortedException(string message) : TxnRetryableException(
 public sealed class CommitTooLateException(string message) : TxnRetryableException(message);
 
 /// <summary>
+/// The transaction may have committed: all of its writes have happened, or none. Don't run it again before
+/// <see cref="TikvExtensions.FindOutcomeAsync"/> has told which.
+/// </summary>
+public sealed class CommitUndeterminedException(string message, ulong startTimestamp, byte[] primaryKey, Exception? inner = null)
+    : UndeterminedException(message, inner)
+{
+    /// <summary>The start timestamp, which identifies the transaction.</summary>
+    public ulong StartTimestamp { get; } = startTimestamp;
+
+    /// <summary>The key whose record decides whether the transaction is committed.</summary>
+    public byte[] PrimaryKey { get; } = primaryKey;
+}
+
+/// <summary>
 /// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was written. Begin again
 /// with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a barrier
 /// (<c>AdminApi.SetGcBarrierAsync</c>).

@@ -11,9 +11,8 @@ public sealed record TransactionOptions
     public bool Pessimistic { get; init; }
 
     /// <summary>
-    /// The timestamp of the snapshot, from PD. Null: now. The transaction conflicts with all writes of its keys that were committed later.
-    /// The timestamp also identifies the transaction: two transactions that write must not have the same one, because stores would take
-    /// them for a single transaction.
+    /// The timestamp of the snapshot, from PD. Null: now. A transaction with a given timestamp can neither write nor lock. Stores identify
+    /// transactions by this timestamp, so they would take two writers that share it for one.
     /// </summary>
     public ulong? StartTimestamp { get; init; }
 }

@@ -38,7 +38,7 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
                 id, (record, token, now) => record.Acquire(Candidate(id, mode, token, now), maxHolders, timeout != TimeSpan.Zero, now),
                 timeout, cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is TikvException { IsTransient: true } or OperationCanceledException)
+        catch (Exception e) when (e is TikvException { IsTransient: true } or UndeterminedException or OperationCanceledException)
         {
             // An attempt whose answer was lost may have taken the lock. If it arrives even later than this, its lease has to expire.
             _ = ReleaseAsync(id, "withdraw the request for");
@@ -109,7 +109,7 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
                 if (grant is not null)
                     throw new DeadlineExceededException($"acquiring the lock \"{name}\" took most of its lease: increase LeaseDuration");
             }
-            catch (TikvException e) when (e.IsTransient && Remaining() > TimeSpan.Zero)
+            catch (TikvException e) when ((e.IsTransient || e is UndeterminedException) && Remaining() > TimeSpan.Zero)
             {
                 LogFailure("acquire", name, e.Message);
                 untilExpiry = pause;

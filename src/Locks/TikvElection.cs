@@ -35,8 +35,8 @@ public sealed class TikvElection
                 if (term.IsHeld)
                     return;
             }
-            catch (Exception e) when (
-                !term.IsHeld && e is OperationCanceledException or LockLostException or TikvException { IsTransient: true })
+            catch (Exception e) when (!term.IsHeld
+                && e is OperationCanceledException or LockLostException or UndeterminedException or TikvException { IsTransient: true })
             {
                 cancellationToken.ThrowIfCancellationRequested();
             }

@@ -86,7 +86,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
                 throw;
             throw new LockLostException(Key.Name);
         }
-        catch (Exception e) when (e is UndeterminedException or OperationCanceledException { InnerException: UndeterminedException })
+        catch (UndeterminedException)
         {
             lock (_gate)
                 _inDoubtUntil = Holder.Expires;

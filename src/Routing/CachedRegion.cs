@@ -12,6 +12,8 @@ internal sealed class CachedRegion
     /// <summary>The peers that were asked in vain in this round. Each voter gets its turn before any is asked again.</summary>
     private volatile ulong[] _tried = [];
 
+    private int _failures;
+
     private CachedRegion(Region region, ByteString start, ByteString end, Peer target)
     {
         (Region, Start, End) = (region, start, end);
@@ -75,6 +77,12 @@ internal sealed class CachedRegion
         _tried = tried = inTurn.TrueForAll(p => tried.Contains(p.Id)) ? [asked.Id] : tried;
         _target = inTurn.MinBy(p => (tried.Contains(p.Id), siteOf is not null && siteOf(p.StoreId) == siteOf(asked.StoreId)))!;
     }
+
+    /// <summary>Counts a failed attempt.</summary>
+    /// <returns>True for the one caller that should ask PD about the region, and then call <see cref="ForgetFailures"/>.</returns>
+    public bool CountFailure() => Interlocked.Increment(ref _failures) == Region.Peers.Count + 1;
+
+    public void ForgetFailures() => Volatile.Write(ref _failures, 0);
 
     private static bool IsVoter(Peer peer) => peer.Role != PeerRole.Learner;
 }

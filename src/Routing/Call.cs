@@ -36,6 +36,8 @@ internal sealed class Call
     /// <summary>True if the client has sent a write of this call and got no answer, or one that does not tell the outcome.</summary>
     public bool MayHaveHappened => _shared.MayHaveHappened;
 
+    private bool IsWrite => _kind is CallKind.IdempotentWrite or CallKind.ConditionalWrite;
+
     public Call ForPart() => new(_shared, _kind);
 
     /// <summary>
@@ -48,6 +50,23 @@ internal sealed class Call
     /// </summary>
     public CallAttempt StartAttempt(TimeSpan timeout) =>
         new(TimeSpan.FromTicks(Math.Min(timeout.Ticks, Remaining.Ticks)), _shared.Environment.Time, Cancellation);
+
+    /// <summary>Starts an attempt at a store. That of a <see cref="CallKind.Lock"/> ends only by its own timeout.</summary>
+    public CallAttempt StartStoreAttempt(TimeSpan timeout) =>
+        _kind == CallKind.Lock ? new(timeout, _shared.Environment.Time, CancellationToken.None) : StartAttempt(timeout);
+
+    /// <summary>Waits until a task has succeeded or failed. If the call ends first, the task goes on, and its error is ignored.</summary>
+    /// <inheritdoc cref="ThrowIfEnded"/>
+    public async ValueTask WaitAsync(Task task)
+    {
+        if (task.IsCompleted)
+            return;
+        Task ended = task.ContinueWith(
+            static done => done.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        await ended.WaitAsync(Remaining, _shared.Environment.Time, Cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!task.IsCompleted)
+            throw Cancellation.IsCancellationRequested ? Cancelled() : TimeoutFailure();
+    }
 
     /// <exception cref="OperationCanceledException">The caller has cancelled the call.</exception>
     /// <exception cref="ObjectDisposedException">The client is closed. The call had no effect.</exception>
@@ -96,7 +115,7 @@ internal sealed class Call
 
     public void MarkUndeterminedUnlessRead()
     {
-        if (_kind == CallKind.Read)
+        if (!IsWrite)
             return;
         _shared.MayHaveHappened = true;
         _shared.Environment.OnAnswerLost();
@@ -110,16 +129,18 @@ internal sealed class Call
         var pause = _backoff.Next(kind, atLeast);
         var remaining = Remaining;
         // A last attempt without the time for an answer would turn a refused write into one with an unknown outcome.
-        if (_kind != CallKind.Read && (remaining - pause).TotalMilliseconds < Math.Min(pause.TotalMilliseconds / 2, 250))
+        if (IsWrite && (remaining - pause).TotalMilliseconds < Math.Min(pause.TotalMilliseconds / 2, 250))
             pause = remaining;
-        try
+        // Not Task.Delay, whose cancellation resumes on another thread: a call in virtual time would no longer be repeatable.
+        var over = new TaskCompletionSource();
+        using (var timer = StartAttempt(pause))
         {
-            await Task.Delay(pause < remaining ? pause : remaining, _shared.Environment.Time, Cancellation).ConfigureAwait(false);
+            timer.Token.Register(over.SetResult);
+            await over.Task.ConfigureAwait(false);
         }
-        catch (OperationCanceledException)
-        {
+
+        if (Cancellation.IsCancellationRequested)
             throw Cancelled();
-        }
 
         // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of the earlier
         // failures. If no failure was recorded, the caller reports the timeout itself.
@@ -134,8 +155,9 @@ internal sealed class Call
     public Exception Invalid(string text) =>
         _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Invalid(_shared.Operation, text);
 
-    public OperationCanceledException Cancelled() => _shared.MayHaveHappened
-        ? new OperationCanceledException($"{_shared.Operation} was cancelled after it was sent", Undetermined("cancelled"), Cancellation)
+    /// <summary>Returns the error of a cancelled call. Callers take an <see cref="OperationCanceledException"/> for no effect.</summary>
+    public Exception Cancelled() => _shared.MayHaveHappened
+        ? Undetermined("it was cancelled after it was sent")
         : new OperationCanceledException($"{_shared.Operation} was cancelled", Cancellation);
 
     private Exception Closed() => _shared.MayHaveHappened

@@ -6,6 +6,11 @@ internal enum CallKind
     /// <summary>A repetition changes nothing, so the client tries again.</summary>
     Read,
 
+    /// <summary>
+    /// Like <see cref="Read"/>, but a request that was sent is awaited even after the call has ended. Only then can its lock be released.
+    /// </summary>
+    Lock,
+
     /// <summary>A repetition has the same effect, so the client tries again. If no attempt is answered, the outcome is unknown.</summary>
     IdempotentWrite,
 

@@ -98,7 +98,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
 
         var timeout = TimeoutOf(request);
-        using var attempt = call.StartAttempt(timeout);
+        using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
         var (delivery, sentAt) = (new Delivery(), environment.Time.GetTimestamp());
@@ -178,7 +178,6 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 return;
 
             case StoreUnreachableException:
-                _stores.RefreshInBackground();
                 isCutShort = false;
                 text = $"store {peer.StoreId} at {why.Message}";
                 break;
@@ -196,6 +195,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         if (!isCutShort || !call.FailedOnLock)
             call.Failed(Problem.NoLeader, text);
         _stores.MarkSilent(peer.StoreId);
+        _stores.RefreshInBackground();
+        NoteFailure(region);
         // Before LostAnswer, which ends the call of a write: the next write must not go to the same peer again.
         region.SwitchToNextVoter(peer, _stores.SiteOf);
         if (delivery.MayHaveArrived())
@@ -213,6 +214,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: true, error.Message);
         if (reaction.DropStore)
             _stores.Drop(peer.StoreId);
+        if (reaction.Pause is not (null or BackoffKind.ServerIsBusy))
+            NoteFailure(region);
         switch (reaction.Verdict)
         {
             case RegionVerdict.OutcomeUnknown:
@@ -227,6 +230,38 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             await call.PauseAsync(pause, reaction.AtLeast).ConfigureAwait(false);
         else if (!call.TakeFreeRetry())
             await call.PauseAsync(BackoffKind.NoLeader).ConfigureAwait(false);      // two stores may each name the other
+    }
+
+    private void NoteFailure(CachedRegion region)
+    {
+        if (region.CountFailure())
+            _ = RefreshAsync(region);
+    }
+
+    /// <summary>
+    /// Asks PD about a region that keeps failing, because none of the known peers may be left to name the new ones. Calls don't wait for
+    /// that: an election is the more likely cause, and PD may be unavailable, too.
+    /// </summary>
+    private async Task RefreshAsync(CachedRegion region)
+    {
+        var call = new Call(
+            new Operation("looking up a region"), CallKind.Read, environment.Limits.PdAttemptTimeout, environment, CancellationToken.None);
+        try
+        {
+            var current = await pd.AskOnceAsync<GetRegionResponse>(call, () => new GetRegionRequest { RegionKey = region.Region.StartKey })
+                .ConfigureAwait(false);
+            // An older epoch counts, too: the cluster may have been set back.
+            if (current?.Region is { } found && (found.Id != region.Region.Id || !found.RegionEpoch.Equals(region.Region.RegionEpoch)))
+                Cache.Drop(region);
+        }
+        catch (Exception)
+        {
+            // The region stays as it is; further failures ask again.
+        }
+        finally
+        {
+            region.ForgetFailures();
+        }
     }
 
     private TimeSpan TimeoutOf(IRegionRequest request) => request switch

@@ -87,6 +87,11 @@ internal sealed partial class FakeCluster : ITransport
 
     public ulong GcSafePoint { get; set; }
 
+    public bool DiscoversPd { get; init; }
+
+    /// <summary>How many of the three nodes are members of PD.</summary>
+    public int PdMembers { get; set; } = 3;
+
     public bool IsDisposed { get; private set; }
 
     public IReadOnlyList<Region> Regions
@@ -131,6 +136,15 @@ internal sealed partial class FakeCluster : ITransport
             _regions[index] = left;
             _regions.Insert(index + 1, right);
             _leaderStores[right.Id] = _leaderStores[left.Id];
+        }
+    }
+
+    public void SetRegions(params Region[] regions)
+    {
+        lock (_lock)
+        {
+            _regions.Clear();
+            _regions.AddRange(regions);
         }
     }
 
@@ -224,6 +238,9 @@ internal sealed partial class FakeCluster : ITransport
                     Bootstrapped = true,
                     LeaderUrl = LeaderUrl,
                 };
+            case GetMembersRequest:
+                var members = Addresses.Take(PdMembers).Select(address => new Member { ClientUrls = { $"http://{address}" } });
+                return new GetMembersResponse { Header = header, Members = { members } };
             case GetAllStoresRequest:
                 return new GetAllStoresResponse
                 {

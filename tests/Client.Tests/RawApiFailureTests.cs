@@ -355,11 +355,9 @@ public class RawApiFailureTests
             cancellation.Cancel();
             return lost;
         };
-        var e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.PutAsync(K, K, cancellationToken: cancellation.Token));
-        Assert.IsType<UndeterminedException>(e.InnerException);
-        Assert.Equal(cancellation.Token, e.CancellationToken);
+        await Assert.ThrowsAsync<UndeterminedException>(() => client.PutAsync(K, K, cancellationToken: cancellation.Token));
 
-        e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.GetAsync(K, cancellation.Token));
+        var e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.GetAsync(K, cancellation.Token));
         Assert.Null(e.InnerException);
     }
 

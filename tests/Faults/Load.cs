@@ -129,7 +129,7 @@ internal sealed class Load(int writers, int seed)
                     Note("acknowledged");
                     Interlocked.Increment(ref Acknowledgements);
                 }
-                catch (Exception e) when (e is UndeterminedException || e.InnerException is UndeterminedException)
+                catch (UndeterminedException e)
                 {
                     _mayStillHappen.Add(Name(_attempted));
                     Note($"unknown ({e.Message})");

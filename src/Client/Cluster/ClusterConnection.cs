@@ -16,6 +16,7 @@ namespace TiKvActors.Client.Cluster;
 internal sealed class ClusterConnection : IAsyncDisposable
 {
     private readonly ITransport _transport;
+    private readonly CancellationTokenSource _closing = new();
     private readonly Lock _lock = new();
     private volatile ClusterParts? _parts;
     private Task? _connecting;
@@ -28,7 +29,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         var endpoints = Endpoint.ParseList(options.Endpoints);
         _transport = start(options);
         Pd = new PdClient(endpoints, _transport, Environment);
-        Nodes = new NodeClient(endpoints, _transport);
+        Nodes = new NodeClient(Pd, _transport);
         Timestamps = new TimestampClient(Pd, _transport.Callers, Environment);
     }
 
@@ -127,6 +128,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     public ValueTask DisposeAsync()
     {
         Environment.IsClosed = true;
+        _closing.Cancel();
         return _transport.DisposeAsync();
     }
 
@@ -176,6 +178,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
         _parts = new ClusterParts(
             keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
             new RegionRouter(txnKeys, Pd, _transport, Environment));
+        if (_transport.DiscoversPd)
+            _ = Pd.DiscoverMembersAsync(_closing.Token);
     }
 
     /// <param name="id">The id that the text means if it consists of digits. A keyspace may have such a name, too.</param>

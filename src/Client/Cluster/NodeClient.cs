@@ -6,7 +6,7 @@ using TiKvActors.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>Sends administrative requests that any node can answer, even without PD. Thread-safe.</summary>
-internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport transport)
+internal sealed class NodeClient(PdClient pd, ITransport transport)
 {
     /// <summary>
     /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is
@@ -28,6 +28,7 @@ internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport t
     {
         for (var refusedRounds = 0; ;)
         {
+            var endpoints = pd.Addresses;
             var refused = 0;
             var problem = "";
             foreach (var endpoint in endpoints)
@@ -54,14 +55,14 @@ internal sealed class NodeClient(IReadOnlyList<Endpoint> endpoints, ITransport t
     }
 
     private async Task<(TResponse? Response, string Problem, bool IsRefused)> TryAsync<TResponse>(
-        Call call, Endpoint endpoint, IMessage request, TimeSpan timeout)
+        Call call, string endpoint, IMessage request, TimeSpan timeout)
         where TResponse : class, IMessage
     {
         using var attempt = call.StartAttempt(timeout);
         var delivery = new Delivery();
         try
         {
-            return ((TResponse)await transport.AskAsync(endpoint.ToString(), request, delivery, attempt).ConfigureAwait(false), "", false);
+            return ((TResponse)await transport.AskAsync(endpoint, request, delivery, attempt).ConfigureAwait(false), "", false);
         }
         catch (OperationCanceledException)
         {

@@ -26,6 +26,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     private static readonly TimeSpan _nearAnswer = TimeSpan.FromMilliseconds(10);
 
     private volatile string _current = endpoints[0].ToString();
+    private volatile string[] _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Distinct()];
     private long _followedAt = environment.Time.GetTimestamp();
 
     /// <summary>The id of the cluster; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
@@ -33,6 +34,34 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
 
     /// <summary>Whether the cluster is one of TiKV itself. Known once the client has connected.</summary>
     public bool IsTikv { get; private set; }
+
+    /// <summary>HOST:PORT of the client's endpoints, and then of PD's other members.</summary>
+    public IReadOnlyList<string> Addresses => _addresses;
+
+    /// <summary>Keeps <see cref="Addresses"/> up to date. After the last known member has died, it would be too late to ask.</summary>
+    public async Task DiscoverMembersAsync(CancellationToken closing)
+    {
+        var timeout = environment.Options.PdAttemptTimeout;
+        while (!closing.IsCancellationRequested)
+        {
+            try
+            {
+                var call = new Call(new Operation("listing members"), CallKind.Read, timeout * _addresses.Length, environment, closing);
+                var answer = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest()).ConfigureAwait(false);
+                if (answer?.Header.ClusterId == ClusterId)
+                {
+                    var members = answer.Members.SelectMany(member => member.ClientUrls).Select(AddressOf).OfType<string>();
+                    _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Union(members)];
+                }
+            }
+            catch (Exception e) when (e is TikvException or OperationCanceledException or ObjectDisposedException)
+            {
+                // The known members stay. If PD is unavailable, the application's own calls report that.
+            }
+
+            await Task.Delay(_followInterval, environment.Time, closing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     /// <summary>Asks for the cluster's id and API mode.</summary>
     /// <exception cref="ConnectionFailedException">
@@ -112,7 +141,11 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
             switch (answer.Response)
             {
-                case null when answer.Status is StatusCode.Unimplemented or StatusCode.FailedPrecondition or StatusCode.InvalidArgument:
+                case null when answer.Status is StatusCode.FailedPrecondition:
+                    // The address may belong to another cluster by now, so the next call asks elsewhere.
+                    await ChooseNextEndpointAsync(call, address, isThere: false).ConfigureAwait(false);
+                    throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
+                case null when answer.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
                     throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
                 case null:
                     call.Failed(Problem.NoPd, $"PD does not answer: {answer.Problem}");
@@ -120,9 +153,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                         call.MarkUndeterminedUnlessRead();
                     await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null).ConfigureAwait(false);
                     silent++;
-                    if (silent / endpoints.Count == rounds)
+                    if (silent / _addresses.Length >= rounds)
                         return null;
-                    if (silent % endpoints.Count == 0)
+                    if (silent % _addresses.Length == 0)
                         await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
                     break;
                 case { Header.Error: null } response:
@@ -149,8 +182,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         var next = isThere ? await LeaderAsync(call, asked).ConfigureAwait(false) : null;
         if (next is null || next == asked)
         {
-            var index = endpoints.Select(e => e.ToString()).ToList().IndexOf(asked);
-            next = endpoints[(index + 1) % endpoints.Count].ToString();
+            var addresses = _addresses;
+            next = addresses[(Array.IndexOf(addresses, asked) + 1) % addresses.Length];
         }
 
         Interlocked.CompareExchange(ref _current, next, asked);

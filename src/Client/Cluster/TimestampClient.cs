@@ -26,6 +26,9 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     public ulong Estimate => _latest is not { } latest ? 0
         : (ulong)TimestampLayout.Compose(latest.Physical + (long)environment.Time.GetElapsedTime(latest.At).TotalMilliseconds, 0);
 
+    /// <summary>The highest timestamp that PD has given this client; 0 before the first answer.</summary>
+    public ulong Highest => _latest is { } latest ? (ulong)TimestampLayout.Compose(latest.Physical, latest.Logical) : 0;
+
     /// <param name="count">1 to <see cref="TimestampLayout.LogicalCount"/>.</param>
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
     /// <exception cref="TikvException"/>
@@ -119,7 +122,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         var response = await pd.AskAsync<TsoResponse>(call, () => new TsoRequest { Count = (uint)count }).ConfigureAwait(false);
         if (response.Timestamp is not { } highest || response.Count != count)
             throw call.Refused($"PD returned {response.Count} timestamps instead of {count}: does it run another version?");
-        _latest = new ClockReading(highest.Physical, environment.Time.GetTimestamp());
+        _latest = new ClockReading(highest.Physical, highest.Logical, environment.Time.GetTimestamp());
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
         {
@@ -141,7 +144,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
 
     private TimeSpan Remaining(Waiter waiter) => environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
 
-    private sealed record ClockReading(long Physical, long At);
+    private sealed record ClockReading(long Physical, long Logical, long At);
 
     private sealed class Waiter : QueuedResult<ulong>
     {

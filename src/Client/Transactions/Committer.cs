@@ -1,6 +1,7 @@
 using System.Runtime.ExceptionServices;
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Routing;
 
@@ -32,12 +33,12 @@ internal sealed class Committer
 
     private readonly TxnCluster _cluster;
     private readonly ulong _startTs;
-    private readonly PessimisticLocks? _locks;
+    private readonly ulong _deadline;
     private readonly List<BufferedKey> _keys;
     private readonly List<ShareItem> _items;
 
-    /// <summary>All keys except those that are only checked. These keys get a lock.</summary>
-    private readonly List<ByteString> _locked;
+    /// <summary>The highest timestamp of the transaction's pessimistic locks; 0 in an optimistic transaction.</summary>
+    private readonly ulong _forUpdateTs;
     private readonly long _bytes;
     private readonly ByteString _primary;
     private readonly bool _fitsAsyncCommit;
@@ -53,12 +54,16 @@ internal sealed class Committer
     /// A timestamp above all commits that happened before this commit began. 0: the committer gets one from PD.
     /// </param>
     /// <param name="keys">The keys to write, lock or check; at least one.</param>
-    /// <param name="locks">The locks of a pessimistic transaction; null for an optimistic one.</param>
-    public Committer(
-        TxnCluster cluster, ulong startTs, ulong minCommitTs, List<BufferedKey> keys, ByteString primary, PessimisticLocks? locks)
+    /// <param name="deadline">The commit timestamp must be below this one.</param>
+    public Committer(TxnCluster cluster, ulong startTs, ulong minCommitTs, List<BufferedKey> keys, ByteString primary, ulong deadline)
     {
-        (_cluster, _startTs, _minCommitTs, _locks, _keys, _primary) = (cluster, startTs, minCommitTs, locks, keys, primary);
-        (_items, _locked) = (new List<ShareItem>(keys.Count), new List<ByteString>(keys.Count));
+        _cluster = cluster;
+        _startTs = startTs;
+        _minCommitTs = minCommitTs;
+        _keys = keys;
+        _primary = primary;
+        _deadline = deadline;
+        _items = new List<ShareItem>(keys.Count);
         var keyBytes = 0L;
         foreach (var own in keys)
         {
@@ -66,17 +71,17 @@ internal sealed class Committer
             _items.Add(item);
             _bytes += item.Bytes;
             keyBytes += own.RequestKey.Length;
-            if (own.Op != Op.CheckNotExists || own.RequestKey == primary)
-                _locked.Add(own.RequestKey);
+            _forUpdateTs = Math.Max(_forUpdateTs, own.Taken?.ForUpdateTs ?? 0);
         }
 
-        // An async commit is decided by its locks. A key that is only checked has none, so the other locks would not show that the check
-        // has failed.
-        _fitsAsyncCommit = _locked.Count == keys.Count && keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
+        _fitsAsyncCommit = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
     }
 
-    /// <summary>The commit timestamp must be below this one.</summary>
-    public required ulong Deadline { get; init; }
+    private bool IsPessimistic => _forUpdateTs != 0;
+
+    private IEnumerable<ByteString> AllKeys => _keys.Select(own => own.RequestKey);
+
+    private IEnumerable<ByteString> Secondaries => AllKeys.Where(key => key != _primary);
 
     private bool IsPrimary(ShareItem item) => item.RequestKey == _primary;
 
@@ -85,7 +90,7 @@ internal sealed class Committer
     /// <returns>The commit timestamp.</returns>
     public async Task<ulong> RunAsync(CancellationToken cancellation)
     {
-        using var heartBeat = _locks is null && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
+        using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
         var prewrite = _cluster.Start(
             new Operation("commit of", Count: _keys.Count), _fitsAsyncCommit ? CallKind.IdempotentWrite : CallKind.Read,
             cancellation, Timeout);
@@ -96,7 +101,7 @@ internal sealed class Committer
                 _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
             ThrowIfLate(_minCommitTs);
             if (_fitsAsyncCommit)
-                _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, Deadline - 1);
+                _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, _deadline - 1);
             // Write the primary lock first. A client that finds another lock of this transaction looks for the primary lock. If there is
             // none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
@@ -113,7 +118,7 @@ internal sealed class Committer
         if (_onePhaseCommitTs > 0)
             return _onePhaseCommitTs;
         if (_fitsAsyncCommit && !_needsSecondPhase)
-            return CommitLocksInBackground(_minCommitTs, _locked);
+            return CommitLocksInBackground(_minCommitTs, AllKeys);
         return await CommitPrimaryAsync(cancellation).ConfigureAwait(false);
     }
 
@@ -141,7 +146,7 @@ internal sealed class Committer
         {
             // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could even cause a deadlock,
             // because the other transaction may wait for this one's locks.
-            if (_locks is null && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
+            if (!IsPessimistic && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
                 throw KeyErrors.ConflictWithLaterLock(inTheWay, _cluster.Keys);
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         }
@@ -156,31 +161,27 @@ internal sealed class Committer
             AssertionLevel = AssertionLevel.Fast,
             PrimaryLock = _primary,
             StartVersion = _startTs,
-            LockTtl = _cluster.LockTtl(_startTs, _locks is null && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl),
+            LockTtl = _cluster.LockTtl(_startTs, !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl),
             TxnSize = (ulong)_keys.Count,
             // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version that was locked may be
             // one above PD's last timestamp.
-            MinCommitTs = Math.Max(_minCommitTs, Math.Max(_startTs, _locks?.ForUpdateTs ?? 0) + 1),
+            MinCommitTs = Math.Max(_minCommitTs, Math.Max(_startTs, _forUpdateTs) + 1),
             MaxCommitTs = _maxCommitTs,
             TryOnePc = isWhole,
             UseAsyncCommit = _fitsAsyncCommit && !isWhole,
-            ForUpdateTs = _locks?.ForUpdateTs ?? 0,
+            ForUpdateTs = _forUpdateTs,
         };
         for (var i = 0; i < share.Count; i++)
         {
             var own = _keys[share[i].Index];
-            var isPrimary = own.RequestKey == _primary;
-            request.Mutations.Add(own.ToMutation(isPrimary));
-            if (isPrimary && request.UseAsyncCommit)
-                request.Secondaries.Add(_locked.Where(key => key != _primary));
-            if (_locks is null)
+            request.Mutations.Add(own.ToMutation());
+            if (request.UseAsyncCommit && own.RequestKey == _primary)
+                request.Secondaries.Add(Secondaries);
+            if (own.Taken is not { } taken)
                 continue;
-            request.PessimisticActions.Add(own.IsLocked
-                ? PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck
-                : PrewriteRequest.Types.PessimisticAction.SkipPessimisticCheck);
-            if (own.ForcedAt != 0)
-                request.ForUpdateTsConstraints.Add(
-                    new PrewriteRequest.Types.ForUpdateTSConstraint { Index = (uint)i, ExpectedForUpdateTs = own.ForcedAt });
+            request.PessimisticActions.Add(PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck);
+            request.ForUpdateTsConstraints.Add(
+                new PrewriteRequest.Types.ForUpdateTSConstraint { Index = (uint)i, ExpectedForUpdateTs = taken.ForUpdateTs });
         }
 
         return request;
@@ -218,7 +219,7 @@ internal sealed class Committer
                     CommitVersion = commitTs,
                 }).ConfigureAwait(false);
                 if (response.Error is null)
-                    return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), _locked.Where(key => key != _primary));
+                    return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), Secondaries);
                 // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit timestamp.
                 if (response.Error.CommitTsExpired is null)
                     throw KeyErrors.ToException(response.Error, call, _cluster.Keys);
@@ -232,8 +233,8 @@ internal sealed class Committer
 
     private void ThrowIfLate(ulong commitTs)
     {
-        if (commitTs >= Deadline)
-            throw new CommitTooLateException($"the transaction had to commit before timestamp {Deadline}, but PD has reached {commitTs}");
+        if (commitTs >= _deadline)
+            throw new CommitTooLateException($"the transaction had to commit before timestamp {_deadline}, but PD has reached {commitTs}");
     }
 
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
@@ -266,59 +267,45 @@ internal sealed class Committer
         if (!step.MayHaveHappened)
         {
             // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a contended key.
-            if (_hasPrewritten || _locks is not null || !_fitsAsyncCommit)
+            if (_hasPrewritten || IsPessimistic || !_fitsAsyncCommit)
                 RollBack();
+            ExceptionDispatchInfo.Throw(failure);
         }
-        else if (failure is OperationCanceledException)
-            _cluster.Background.Run(async () => ResolveLocks(
-                await _cluster.Locks.DecideAsync(
-                    StartBackgroundCall("looking up the outcome of a cancelled commit"), _primary, _startTs).ConfigureAwait(false)));
-        else if (ResolveLocks(await DecideAsync(step, failure).ConfigureAwait(false)) is { } commitTs)
-            return commitTs;
-        else if (failure is UndeterminedException)
-            throw new TxnAbortedException(
-                "the transaction was rolled back, because a response to its commit was lost: run it again. "
-                    + $"The first error was: {failure.Message}");
-        ExceptionDispatchInfo.Throw(failure);
-        return 0;
-    }
 
-    /// <summary>Commits or rolls back the transaction's locks in the background, according to its outcome.</summary>
-    /// <returns>The commit timestamp; null if the transaction is rolled back.</returns>
-    private ulong? ResolveLocks(TxnStatus status)
-    {
+        var status = await DecideAsync(failure).ConfigureAwait(false);
         if (status.State == TxnState.Committed)
-            return CommitLocksInBackground(status.CommitTs, _locked);
+            return CommitLocksInBackground(status.CommitTs, AllKeys);
         RollBack();
-        return null;
+        step.Cancellation.ThrowIfCancellationRequested();
+        if (failure is not UndeterminedException)
+            ExceptionDispatchInfo.Throw(failure);
+        throw new TxnAbortedException(
+            "the transaction was rolled back, because a response to its commit was lost: run it again. "
+                + $"The first error was: {failure.Message}");
     }
 
-    private async Task<TxnStatus> DecideAsync(Call step, Exception failure)
+    /// <summary>Finds out the outcome, even if the commit is cancelled: its caller takes a cancellation for a rollback.</summary>
+    private async Task<TxnStatus> DecideAsync(Exception failure)
     {
         var call = _cluster.Start(
-            new Operation("looking up the outcome of a commit"), CallKind.Read, step.Cancellation, _cluster.Options.AttemptTimeout);
+            new Operation("looking up the outcome of a commit"), CallKind.Read, CancellationToken.None, _cluster.Options.AttemptTimeout);
         try
         {
             return await _cluster.Locks.DecideAsync(call, _primary, _startTs).ConfigureAwait(false);
         }
-        catch (OperationCanceledException)
-        {
-            throw step.Cancelled();
-        }
         catch (Exception e) when (e is TikvException or ObjectDisposedException)
         {
-            throw failure as UndeterminedException
-                ?? new UndeterminedException($"{failure.Message}; it is unknown whether the transaction is committed", e);
+            var primary = _cluster.Keys.ToUserKey(_primary).ToArray();
+            throw new CommitUndeterminedException(
+                $"transaction {_startTs} with the primary key {KeyText.Brief(primary)} may have committed: find out its outcome before you "
+                    + $"run it again. Its commit was not answered, and {e.Message}",
+                _startTs, primary, failure);
         }
     }
 
-    private void RollBack()
-    {
-        if (_locked.Count > 0)
-            _cluster.Background.Run(() => _cluster.SendAllAsync(
-                StartBackgroundCall("rollback"), ShareItem.Of(_locked),
-                share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }));
-    }
+    private void RollBack() => _cluster.Background.Run(() => _cluster.SendAllAsync(
+        StartBackgroundCall("rollback"), ShareItem.Of(AllKeys),
+        share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }));
 
     private Call StartBackgroundCall(string what) => _cluster.Start(new Operation(what), CallKind.Read, CancellationToken.None, Timeout);
 }

@@ -54,7 +54,7 @@ internal static class KeyErrors
     public static WriteConflictException ConflictWithLaterLock(LockInfo held, KeySpace keys) => new(
         $"{Describe(held, keys)}, which began after this one: run this one again", UserKey(held.Key, keys), conflictTimestamp: 0);
 
-    private static KeyExistsException Exists(Google.Protobuf.ByteString key, KeySpace keys) =>
+    public static KeyExistsException Exists(Google.Protobuf.ByteString key, KeySpace keys) =>
         new($"key {Text(key, keys)} already exists: use put to overwrite it, or insert another key", UserKey(key, keys));
 
     public static string Describe(LockInfo held, KeySpace keys) =>

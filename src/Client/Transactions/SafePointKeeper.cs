@@ -44,8 +44,6 @@ internal sealed class SafePointKeeper
     /// <summary>Keeps a timestamp open until <see cref="Release"/> is called.</summary>
     public void Hold(ulong timestamp)
     {
-        if (timestamp == ulong.MaxValue)
-            return;
         _open.Hold(timestamp, Now);
         Watch();
     }
@@ -58,7 +56,7 @@ internal sealed class SafePointKeeper
     /// </summary>
     public void Read(ulong timestamp)
     {
-        if (timestamp == ulong.MaxValue || AgeOf(timestamp) < Options.RegisterAfter / 2)
+        if (AgeOf(timestamp) < Options.RegisterAfter / 2)
             return;
         _open.Read(timestamp, Now);
         Watch();

@@ -18,7 +18,8 @@ internal sealed class TxnCluster
     public TxnCluster(ClusterConnection connection)
     {
         _connection = connection;
-        Conflicts = new ConflictQueues(connection.Callers, connection.Environment.Time);
+        Conflicts = new TurnQueues<ByteString>(connection.Callers, connection.Environment.Time);
+        CallTurns = new TurnQueues<Transaction>(connection.Callers, connection.Environment.Time);
         Locks = new LockResolver(this);
         SafePoints = new SafePointKeeper(connection.Pd, connection.Timestamps, connection.Environment, Closing);
     }
@@ -33,7 +34,14 @@ internal sealed class TxnCluster
 
     public SafePointKeeper SafePoints { get; }
 
-    public ConflictQueues Conflicts { get; }
+    /// <summary>
+    /// Queues the transactions that have lost a conflict over a key. They run one after the other, so each of them commits at its second
+    /// attempt. If they all ran at once, they would conflict again and again.
+    /// </summary>
+    public TurnQueues<ByteString> Conflicts { get; }
+
+    /// <summary>Queues the concurrent calls of each pessimistic transaction.</summary>
+    public TurnQueues<Transaction> CallTurns { get; }
 
     public BackgroundWork Background { get; } = new();
 
@@ -58,6 +66,17 @@ internal sealed class TxnCluster
         _connection.StartAsync(operation, CallKind.Read, cancellation);
 
     public Task<ulong> TimestampAsync(Call call) => _connection.Timestamps.GetAsync(1, call);
+
+    /// <summary>Checks a timestamp that the application has named. Asks PD unless the client has had a later one.</summary>
+    /// <exception cref="InvalidRequestException">PD has not reached the timestamp, so its snapshot could still change.</exception>
+    public async ValueTask CheckIssuedAsync(ulong timestamp, Call call)
+    {
+        if (timestamp <= _connection.Timestamps.Highest)
+            return;
+        var now = await TimestampAsync(call).ConfigureAwait(false);
+        if (timestamp > now)
+            throw new InvalidRequestException($"timestamp {timestamp} is in the future, because PD is at {now}: use a timestamp from PD");
+    }
 
     /// <summary>Returns the GC safe point. Versions that only older reads need may be gone.</summary>
     public async Task<ulong> GcSafePointAsync(Call call) =>

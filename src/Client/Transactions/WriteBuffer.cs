@@ -14,34 +14,40 @@ internal sealed class BufferedKey(ByteString requestKey)
 
     public ByteString Value { get; set; } = ByteString.Empty;
 
-    /// <summary>True if the transaction has a pessimistic lock on the key.</summary>
+    /// <summary>True if the transaction has locked the key. The key then stays in the buffer even if its writes are undone.</summary>
     public bool IsLocked { get; set; }
 
-    /// <summary>The value of the key when it was locked; null if the key was absent.</summary>
-    public ByteString? LockedValue { get; set; }
-
-    /// <summary>See <see cref="TakenLock.ForcedAt"/>.</summary>
-    public ulong ForcedAt { get; set; }
+    /// <summary>The key's lock at its store; null in an optimistic transaction.</summary>
+    public TakenLock? Taken { get; set; }
 
     public bool IsWritten => Op != Op.Lock;
 
     /// <summary>The index of the key's last record in the buffer's undo log; negative if there is none.</summary>
     public int UndoIndex { get; set; } = -1;
 
-    /// <summary>
-    /// Reads the key without asking a store. This works if the transaction has written the key or holds a pessimistic lock on it.
-    /// </summary>
-    public bool TryRead(out ByteString? value)
-    {
-        value = Op is Op.Put or Op.Insert ? Value : IsWritten ? null : LockedValue;
-        return IsWritten || IsLocked;
-    }
+    /// <summary>True if the transaction can read the key without asking a store.</summary>
+    public bool IsKnown => IsWritten || Taken is not null;
 
-    /// <param name="isPrimary">True for the primary key, which always needs a lock. A check then becomes a lock with an assertion.</param>
-    public Mutation ToMutation(bool isPrimary) => isPrimary && Op == Op.CheckNotExists
+    /// <summary>The value that the transaction reads if <see cref="IsKnown"/>; null if the key is absent.</summary>
+    public ByteString? KnownValue => Op switch
+    {
+        Op.Put or Op.Insert => Value,
+        Op.Lock => Taken?.Value,
+        _ => null,
+    };
+
+    /// <summary>
+    /// Returns the mutation for the prewrite. A check becomes a lock with an assertion. Without a lock, another transaction could write the
+    /// key between the check and the commit.
+    /// </summary>
+    public Mutation ToMutation() => Op == Op.CheckNotExists
         ? new Mutation { Op = Op.Lock, Key = RequestKey, Assertion = Assertion.NotExist }
         : new Mutation { Op = Op, Key = RequestKey, Value = Value };
 }
+
+/// <summary>A key as its transaction has seen it at one moment.</summary>
+/// <param name="Value">Null if the key is absent.</param>
+internal readonly record struct OwnValue(ByteString RequestKey, ByteString? Value);
 
 /// <summary>The keys that a transaction writes or locks, in key order. One caller at a time.</summary>
 internal sealed class WriteBuffer(TikvClientOptions settings)
@@ -52,10 +58,11 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     private readonly SortedSet<BufferedKey> _keys = new(KeyOrder);
     private long _bytes;
 
-    /// <summary>The earlier states of changed keys, at most one per key and mark. Null: there are no marks.</summary>
-    private List<UndoRecord>? _undoLog;
+    /// <summary>The earlier states of changed keys, at most one per key and savepoint.</summary>
+    private readonly List<UndoRecord> _undoLog = [];
 
-    private int _lastMark;
+    /// <summary>The valid savepoints, each with the length that the undo log had then.</summary>
+    private readonly List<(Savepoint Savepoint, int Mark)> _savepoints = [];
 
     private readonly record struct UndoRecord(BufferedKey Key, bool IsNew, Op Op, ByteString Value, int PreviousUndoIndex);
 
@@ -82,9 +89,10 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
     public bool TryInsert(ByteString requestKey, ByteString value)
     {
-        var isKnown = false;
-        if (Find(requestKey) is { } known && (isKnown = known.TryRead(out var present)) && present is not null)
+        var known = Find(requestKey);
+        if (known?.KnownValue is not null)
             return false;
+        var isKnown = known is { IsKnown: true };
         var own = AddForChange(requestKey, value.Length);
         own.Op = isKnown && own.Op != Op.CheckNotExists ? Op.Put : Op.Insert;
         own.Value = value;
@@ -99,42 +107,55 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         own.Value = ByteString.Empty;
     }
 
-    /// <summary>
-    /// Adds a key that is locked and not written. The commit makes sure that no other transaction has written it since the snapshot.
-    /// </summary>
-    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
-    public BufferedKey Lock(ByteString requestKey) => Find(requestKey) ?? AddForChange(requestKey, 0);
+    /// <summary>Marks a key from <see cref="FindUnlocked"/> as locked. The commit makes sure that it has not changed.</summary>
+    /// <param name="taken">Null in an optimistic transaction.</param>
+    public void Lock(ByteString requestKey, TakenLock? taken)
+    {
+        var own = Find(requestKey) ?? AddForChange(requestKey, 0);
+        own.IsLocked = true;
+        own.Taken = taken;
+    }
 
-    /// <summary>Checks that more keys fit into the transaction, before the client locks them at the stores.</summary>
-    /// <param name="newKeys">The keys to add; none of them may be in the buffer.</param>
-    /// <exception cref="TxnTooLargeException"/>
-    public void CheckCapacity(IReadOnlyCollection<ByteString> newKeys) =>
-        CheckLimits(_keys.Count + newKeys.Count, _bytes + newKeys.Sum(key => (long)key.Length));
+    /// <summary>Returns those of the keys that are not locked yet, each once.</summary>
+    /// <exception cref="TxnTooLargeException">The transaction would be too large with these keys.</exception>
+    public List<ByteString> FindUnlocked(IEnumerable<ByteString> requestKeys)
+    {
+        var unlocked = requestKeys.Distinct().Where(key => Find(key) is not { IsLocked: true }).ToList();
+        var added = unlocked.FindAll(key => Find(key) is null);
+        CheckLimits(_keys.Count + added.Count, _bytes + added.Sum(key => (long)key.Length));
+        return unlocked;
+    }
 
     /// <param name="end">The exclusive end of the range; empty means no limit.</param>
     /// <returns>The keys in the range whose values the transaction knows without asking a store, in key order.</returns>
-    public List<BufferedKey> Range(ByteString start, ByteString end)
+    public List<OwnValue> Range(ByteString start, ByteString end)
     {
         if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)
             return [];
         return [.. _keys.GetViewBetween(new BufferedKey(start), last)
             .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
-            .Where(own => own.TryRead(out _))];
+            .Where(own => own.IsKnown)
+            .Select(own => new OwnValue(own.RequestKey, own.KnownValue))];
     }
 
-    /// <returns>A mark for <see cref="Restore"/>.</returns>
-    public int Mark()
+    public Savepoint SetSavepoint()
     {
-        _undoLog ??= [];
-        return _lastMark = _undoLog.Count;
+        var savepoint = new Savepoint();
+        _savepoints.Add((savepoint, _undoLog.Count));
+        return savepoint;
     }
 
-    /// <summary>
-    /// Restores the state of the keys at the mark. Pessimistic locks and the primary key remain. Later marks become invalid.
-    /// </summary>
-    public void Restore(int mark)
+    /// <inheritdoc cref="ITransaction.RollBackTo"/>
+    public void RollBackTo(Savepoint savepoint)
     {
-        for (var i = _undoLog!.Count - 1; i >= mark; i--)
+        var index = _savepoints.FindLastIndex(own => own.Savepoint == savepoint);
+        if (index < 0)
+            throw new ArgumentException(
+                "the savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint",
+                nameof(savepoint));
+        _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
+        var mark = _savepoints[index].Mark;
+        for (var i = _undoLog.Count - 1; i >= mark; i--)
         {
             var (own, isNew, op, value, previousUndoIndex) = _undoLog[i];
             _bytes += value.Length - own.Value.Length;
@@ -146,14 +167,13 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         }
 
         _undoLog.RemoveRange(mark, _undoLog.Count - mark);
-        _lastMark = mark;
     }
 
     /// <summary>Removes all keys. <see cref="Primary"/> remains.</summary>
     public void Clear()
     {
         _keys.Clear();
-        _undoLog = null;
+        _undoLog.Clear();
     }
 
     private BufferedKey AddForChange(ByteString requestKey, int valueBytes)
@@ -163,7 +183,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         var bytes = _bytes + Size(changed, valueBytes) - (own is null ? 0 : Size(own, own.Value.Length));
         CheckLimits(_keys.Count + (own is null ? 1 : 0), bytes);
         _bytes = bytes;
-        if (_undoLog is not null && changed.UndoIndex < _lastMark)
+        if (_savepoints.Count > 0 && changed.UndoIndex < _savepoints[^1].Mark)
         {
             _undoLog.Add(new UndoRecord(changed, own is null, changed.Op, changed.Value, changed.UndoIndex));
             changed.UndoIndex = _undoLog.Count - 1;

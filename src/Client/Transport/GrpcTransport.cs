@@ -20,6 +20,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
     public ICallerQueue Callers { get; } = new CallerQueue();
 
+    public bool DiscoversPd => true;
+
     public FeedConnections Feeds => field ?? LazyInitializer.EnsureInitialized(ref field, () => new(_connector, options.SilenceTimeout));
 
     public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)

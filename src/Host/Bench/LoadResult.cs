@@ -23,7 +23,8 @@ public sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
     public IEnumerable<KeyValuePair<string, long>> Errors => _errors.OrderBy(e => e.Key, StringComparer.Ordinal);
 
     /// <summary>The number of operations of which it isn't known whether they had an effect.</summary>
-    public long Undetermined => _errors.GetValueOrDefault(nameof(Client.UndeterminedException));
+    public long Undetermined => _errors.GetValueOrDefault(nameof(Client.UndeterminedException))
+        + _errors.GetValueOrDefault(nameof(Client.CommitUndeterminedException));
 
     /// <summary>
     /// The number of successful operations, warm-up included. The CPU time of <see cref="Generator"/> and of the servers was spent

@@ -28,8 +28,6 @@ internal static class Failures
         RemoteTransportException { InnerException: SocketException cause } e =>
             (ExitCode.Failed, $"{e.Message.Replace(". See InnerException for details.", "", StringComparison.Ordinal)}: {cause.Message}"),
         RemoteTransportException e => (ExitCode.Failed, e.Message),
-        OperationCanceledException { InnerException: UndeterminedException e } =>
-            (ExitCode.Undetermined, $"interrupted, outcome unknown: {e.Message}"),
         OperationCanceledException => (ExitCode.Failed, "interrupted"),
         IOException or UnauthorizedAccessException => (ExitCode.Failed, failure.Message),
         // Akka.Remote wraps an error at its start several times.

@@ -46,7 +46,7 @@ public sealed class GarbageCollectionTests
         Assert.Equal(Enumerable.Repeat("held", Keys), await ReadAsync(held.ScanAsync(default, default)));
 
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => client.SnapshotAt(old).GetAsync(Key(0)));
-        await using var late = await client.BeginAsync(new TransactionOptions { StartTimestamp = old });
+        await using var late = new Transaction(tikv.TxnCluster, old, options: null);
         await late.PutAsync(Key(Keys), "late"u8.ToArray());
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => late.CommitAsync());
 

@@ -60,7 +60,8 @@ public sealed class TransactionTests(ThreeNodes shared)
         await using var tikv = await ActorClient.ConnectAsync(string.Join(',', _cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")));
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
-        Assert.Null(await client.SnapshotAt(now + (ulong)TimestampLayout.Compose(3_600_000, 0)).GetAsync("a"u8.ToArray()));
+        var future = new Client.Snapshot(tikv.TxnCluster, now + (ulong)TimestampLayout.Compose(3_600_000, 0));
+        Assert.Null(await future.GetAsync("a"u8.ToArray()));
         for (byte i = 0; i < 20; i++)
         {
             await client.RunAsync(transaction => transaction.PutAsync("a"u8.ToArray(), new[] { i }));

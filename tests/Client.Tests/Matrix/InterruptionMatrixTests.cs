@@ -162,7 +162,7 @@ public class InterruptionMatrixTests
                 s.Execute(address, request);
                 return await Never(attempt).ConfigureAwait(false);
             });
-            Assert.IsType<UndeterminedException>(scene.Failure);
+            Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
         }
     }
 

@@ -81,7 +81,7 @@ public class RegionErrorMatrixTests
         var scene = Scene.Run(operation, When(error, _ => true));
         Assert.NotNull(scene.Failure);
         if (error == "undetermined_result" && operation.IsWrite)
-            Assert.IsType<UndeterminedException>(scene.Failure);
+            Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
         else if (_lasting.Contains(error))
             Assert.IsType(error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException), scene.Failure);
         else
@@ -105,7 +105,7 @@ public class RegionErrorMatrixTests
             throw new NodeUnreachableException(address, "cut");
         });
         if (operation.IsWrite)
-            Assert.IsType<UndeterminedException>(scene.Failure);
+            Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
     }
 
     private static void Expect(Operation operation, string error, Scene scene)
@@ -113,7 +113,7 @@ public class RegionErrorMatrixTests
         if (_lasting.Contains(error))
             Assert.IsType(error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException), scene.Failure);
         else if (error == "undetermined_result" && operation.IsConditional)
-            Assert.IsType<UndeterminedException>(scene.Failure);
+            Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
         else if (error == "server_is_busy with an enormous back-off")
             Assert.True(scene.Failure is null or DeadlineExceededException);
         else

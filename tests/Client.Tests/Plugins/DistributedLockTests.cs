@@ -191,7 +191,9 @@ public sealed class DistributedLockTests
                     await transaction.PutObjectAsync($"row{held.FencingToken:D20}", await transaction.ScanPrefixAsync("row").CountAsync());
                     await held.CommitAsync(transaction);
                 }));
-                Assert.True(failure is null or LockLostException or TikvException { IsTransient: true }, $"{failure}");
+                Assert.True(
+                    failure is null or UndeterminedException or LockLostException or TikvException { IsTransient: true },
+                    $"{failure}");
                 done += failure is null ? 1 : 0;
             }
         }));

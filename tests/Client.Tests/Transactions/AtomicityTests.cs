@@ -20,8 +20,8 @@ public class AtomicityTests
     private static Task<IRegionResponse?> Never => new TaskCompletionSource<IRegionResponse?>().Task;
 
     /// <summary>
-    /// Key x is only checked, so it gets no lock. A reader that finds all locks of an async commit considers the transaction committed, so
-    /// a transaction with such a check must not use async commit.
+    /// Key x is only checked. A reader that finds all locks of an async commit considers the transaction committed, so the check must leave
+    /// a lock, too.
     /// </summary>
     [Fact]
     public async Task Transaction_with_a_failed_check_is_not_committed_by_a_reader_that_finds_its_locks()
@@ -97,7 +97,7 @@ public class AtomicityTests
     /// </summary>
     [Theory]
     [InlineData(false, typeof(TxnAbortedException))]
-    [InlineData(true, typeof(UndeterminedException))]
+    [InlineData(true, typeof(CommitUndeterminedException))]
     public async Task Commit_that_left_no_record_has_failed_unless_GC_may_have_removed_the_record(bool isOld, Type expected)
     {
         await using var tikv = await _cluster.ConnectAsync();
@@ -140,7 +140,7 @@ public class AtomicityTests
         _cluster.OnKv = (address, request, delivery, attempt) =>
         {
             if (request is not PrewriteRequest || !delivery.TryMarkSent())
-                return _served;
+                throw new NodeUnreachableException(address, "cut");
             _cluster.Handle(address, request);
             cancellation.Cancel();
             return Task.FromCanceled<IRegionResponse?>(attempt);
@@ -149,29 +149,10 @@ public class AtomicityTests
         Assert.Throws<TxnAbortedException>(() => _time.Run(() => client.RunAsync(async transaction =>
         {
             await transaction.PutAsync("a".B(), $"{++runs}".B());
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => transaction.CommitAsync(cancellation.Token));
+            await Assert.ThrowsAsync<CommitUndeterminedException>(() => transaction.CommitAsync(cancellation.Token));
             throw new TxnAbortedException("another one");
         })));
         Assert.Equal((1, "1"), (runs, _cluster.TxnValue("a")));
-    }
-
-    /// <summary>A second run would have the start timestamp of the first one, which is being rolled back.</summary>
-    [Fact]
-    public async Task Run_at_a_given_timestamp_is_not_repeated()
-    {
-        await using var tikv = await _cluster.ConnectAsync();
-        var client = tikv.Transactions;
-        var options = new TransactionOptions { StartTimestamp = (await client.SnapshotAsync()).Timestamp };
-        _cluster.PutTxn("a", "later");
-        var runs = 0;
-        Assert.Throws<WriteConflictException>(() => _time.Run(() => client.RunAsync(
-            transaction =>
-            {
-                runs++;
-                return transaction.PutAsync("a".B(), "1".B());
-            },
-            options)));
-        Assert.Equal(1, runs);
     }
 
     [Fact]
@@ -219,7 +200,7 @@ public class AtomicityTests
         var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
-        await client.SnapshotAt(now + 1000).GetAsync("x".B());
+        await new Snapshot(tikv.TxnCluster, now + 1000).GetAsync("x".B());
         _cluster.OnKv = (_, request, _, _) =>
         {
             if (request is PrewriteRequest prewrite)
@@ -327,7 +308,7 @@ public class AtomicityTests
         var commit = transaction.CommitAsync();
         await tikv.DisposeAsync();
         closed.SetResult();
-        await Assert.ThrowsAsync<UndeterminedException>(() => commit);
+        await Assert.ThrowsAsync<CommitUndeterminedException>(() => commit);
     }
 
     [Fact]
@@ -367,8 +348,8 @@ public class AtomicityTests
             attempt.ThrowIfCancellationRequested();
             return null;
         };
-        var cancelled = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => transaction.CommitAsync(cancellation.Token));
-        Assert.IsType<UndeterminedException>(cancelled.InnerException);
+        var commit = transaction.CommitAsync(cancellation.Token);
+        await (arrives ? commit : Assert.ThrowsAsync<OperationCanceledException>(() => commit));
         await tikv.DisposeAsync();
         var expected = arrives ? "new" : null;
         Assert.Equal((expected, expected, 0), (_cluster.TxnValue("a"), _cluster.TxnValue("x"), _cluster.LockCount));

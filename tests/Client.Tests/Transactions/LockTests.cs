@@ -189,6 +189,8 @@ public class LockTests
         var timeout = Assert.Throws<LockTimeoutException>(() => _time.Run(() => other.LockAsync("a".B())));
         Assert.StartsWith("locking 1 key did not finish", timeout.Message, StringComparison.Ordinal);
         Assert.Contains($"\"a\" is locked by transaction {holder.StartTimestamp}", timeout.Message);
+        // The client closes only when its last lock request has ended.
+        _time.RunFor(TimeSpan.FromSeconds(3));
     }
 
     /// <summary>A store lets a request wait for the first lock that it finds, and reports only that lock.</summary>
@@ -238,6 +240,8 @@ public class LockTests
         };
         var timeout = Assert.Throws<LockTimeoutException>(() => _time.Run(() => next.LockAsync("a".B())));
         Assert.Contains($"\"a\" is locked by transaction {dead}", timeout.Message);
+        // The client closes only when its last lock request has ended.
+        _time.RunFor(TimeSpan.FromSeconds(3));
     }
 
     /// <summary>

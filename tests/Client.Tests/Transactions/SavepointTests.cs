@@ -31,7 +31,8 @@ public class SavepointTests
         Assert.Throws<ArgumentException>(() => transaction.RollBackTo(second));
         await transaction.CommitAsync();
         Assert.Equal(("1", null, "old"), (_cluster.TxnValue("a"), _cluster.TxnValue("b"), _cluster.TxnValue("kept")));
-        Assert.Single(Assert.Single(_cluster.KvRequests.Select(r => r.Request).OfType<PrewriteRequest>()).Mutations);
+        var prewrite = Assert.Single(_cluster.KvRequests.Select(r => r.Request).OfType<PrewriteRequest>());
+        Assert.Equal([Op.Put, Op.Lock], prewrite.Mutations.Select(mutation => mutation.Op));
     }
 
     [Fact]

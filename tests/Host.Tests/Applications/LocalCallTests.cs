@@ -28,7 +28,7 @@ public class LocalCallTests
         var value = "1"u8.ToArray();
         var abandoned = raw.CompareAndSwapAsync("key", "0", value, cancellationToken: caller.Token);
         await caller.CancelAsync();
-        Assert.IsType<UndeterminedException>((await Assert.ThrowsAnyAsync<OperationCanceledException>(() => abandoned)).InnerException);
+        await Assert.ThrowsAsync<UndeterminedException>(() => abandoned);
         value[0] = (byte)'x';
         disk.Set();
         await Eventually.TrueAsync(async () => await raw.GetStringAsync("key") == "1", "the abandoned write has happened");

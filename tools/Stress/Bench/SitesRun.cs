@@ -86,8 +86,9 @@ internal sealed class SitesRun(
         });
         await TimeAsync("from c: follower read", async key =>
         {
-            using var snapshot = inC.Transactions.SnapshotAt(
-                await inA.Admin.GetTimestampAsync(stop), new SnapshotOptions { ReplicaRead = ReplicaRead.Follower });
+            // SnapshotAt would first ask PD about the timestamp, which a snapshot does only once for all its reads.
+            using var snapshot = new Snapshot(
+                inC.TxnCluster, await inA.Admin.GetTimestampAsync(stop), new SnapshotOptions { ReplicaRead = ReplicaRead.Follower });
             await snapshot.GetAsync(key, stop);
         });
     }

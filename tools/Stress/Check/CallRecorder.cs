@@ -41,7 +41,7 @@ internal sealed class CallRecorder(HistoryWriter history, int number)
     /// <summary>Returns Failed only if the client guarantees that the call had no effect.</summary>
     private static HistoryOutcome OutcomeOf(Exception failure) => failure switch
     {
-        UndeterminedException or OperationCanceledException { InnerException: UndeterminedException } => HistoryOutcome.Unknown,
+        UndeterminedException => HistoryOutcome.Unknown,
         TikvException or OperationCanceledException => HistoryOutcome.Failed,
         _ => HistoryOutcome.Unknown,
     };

@@ -1,27 +1,24 @@
-using Google.Protobuf;
 using TiKvActors.Client.Transport;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>
-/// Queues the transactions of this client that have lost a conflict over a key. They run one after the other, so each of them commits at
-/// its second attempt. If they all ran at once, they would conflict again and again. Thread-safe.
-/// </summary>
-internal sealed class ConflictQueues(ICallerQueue callers, TimeProvider time)
+/// <summary>Lets the callers with the same key take turns, in the order of their arrival. Thread-safe.</summary>
+internal sealed class TurnQueues<TKey>(ICallerQueue callers, TimeProvider time)
+    where TKey : class
 {
     /// <summary>The waiting callers, for each key whose turn some caller has.</summary>
-    private readonly Dictionary<ByteString, Queue<TaskCompletionSource>> _byKey = [];
+    private readonly Dictionary<TKey, Queue<TaskCompletionSource>> _byKey = [];
 
     /// <returns>The first of the keys that has a queue; null if there is none.</returns>
-    public ByteString? Find(IEnumerable<ByteString> keys)
+    public TKey? Find(IEnumerable<TKey> keys)
     {
         lock (_byKey)
             return _byKey.Count == 0 ? null : keys.FirstOrDefault(_byKey.ContainsKey);
     }
 
     /// <summary>Waits for the caller's turn, in the order of arrival.</summary>
-    /// <returns>The caller's turn. Disposing of it lets the next transaction run. Null if the turn did not come in time.</returns>
-    public async Task<Turn?> EnterAsync(ByteString key, TimeSpan patience, CancellationToken cancellation)
+    /// <returns>The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.</returns>
+    public async Task<Turn?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
     {
         var waiter = new TaskCompletionSource();
         lock (_byKey)
@@ -31,7 +28,7 @@ internal sealed class ConflictQueues(ICallerQueue callers, TimeProvider time)
             _byKey[key].Enqueue(waiter);
         }
 
-        await waiter.Task.WaitAsync(patience > TimeSpan.Zero ? patience : TimeSpan.Zero, time, cancellation)
+        await waiter.Task.WaitAsync(timeout > TimeSpan.Zero ? timeout : TimeSpan.Zero, time, cancellation)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!waiter.TrySetCanceled(CancellationToken.None))
             return new Turn(this, key);
@@ -39,7 +36,7 @@ internal sealed class ConflictQueues(ICallerQueue callers, TimeProvider time)
         return null;
     }
 
-    private void PassOn(ByteString key)
+    private void PassOn(TKey key)
     {
         TaskCompletionSource? next;
         lock (_byKey)
@@ -58,9 +55,9 @@ internal sealed class ConflictQueues(ICallerQueue callers, TimeProvider time)
         });
     }
 
-    public sealed class Turn(ConflictQueues queues, ByteString key) : IDisposable
+    public sealed class Turn(TurnQueues<TKey> queues, TKey key) : IDisposable
     {
-        public ByteString Key => key;
+        public TKey Key => key;
 
         public void Dispose() => queues.PassOn(key);
     }
