@@ -4,13 +4,8 @@ using Akka.Configuration.Hocon;
 namespace TiKvActors.Actors;
 
 /// <summary>Lists the settings of a configuration for people.</summary>
-public static class ConfigValues
+internal static class ConfigValues
 {
-    private const string Hidden = "(not shown)";
-
-    private static readonly string[] _secretNames =
-        ["password", "secret", "token", "credential", "secure-cookie", "connection-string", "headers"];
-
     /// <summary>Returns the value in force of each setting under <c>akka</c> and <c>tikv</c>, by its path. Secrets are included.</summary>
     public static SortedDictionary<string, string> Of(Config config)
     {
@@ -23,13 +18,6 @@ public static class ConfigValues
 
         return values;
     }
-
-    /// <summary>Returns a value as it may be shown: a secret is replaced, and so is a URL with a user or a query.</summary>
-    public static string WithoutSecret(string name, string value) =>
-        _secretNames.Any(secret => name.Contains(secret, StringComparison.OrdinalIgnoreCase))
-        || (Uri.TryCreate(value, UriKind.Absolute, out var url) && url.Scheme is "http" or "https" && (url.UserInfo + url.Query).Length > 0)
-            ? Hidden
-            : value;
 
     private static void Add(SortedDictionary<string, string> values, string name, HoconValue value)
     {

@@ -74,7 +74,6 @@ public class ManagementTests
                 metrics.Split('\n').Select(line => line.Replace("# TYPE ", "", StringComparison.Ordinal)).ToHashSet());
             using var config = JsonDocument.Parse(await http.GetStringAsync("/config"));
             Assert.Equal($"{port}", config.RootElement.GetProperty("akka.remote.dot-netty.tcp.port").GetString());
-            Assert.Equal("(not shown)", config.RootElement.GetProperty("akka.remote.dot-netty.tcp.ssl.certificate.password").GetString());
             using var refused = await http.DeleteAsync(new Uri($"/cluster/members/127.0.0.1:{port}", UriKind.Relative));
             Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
         }

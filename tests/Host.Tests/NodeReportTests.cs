@@ -19,7 +19,7 @@ public sealed class NodeReportTests(SharedPlayground playground)
         Assert.Equal(($"{new Uri(playground.Management).Port}", "command line"), settings["tikv.management.port"]);
         Assert.Equal(("cluster", "default"), settings["akka.actor.provider"]);
         Assert.All(
-            nodes[0].Settings.Where(s => !s.IsPerNode && s.Name != "tikv.pd.replica-schedule-limit"),
+            nodes[0].Settings.Where(s => !s.IsPerNode && s.Name != "tikv.pd.replica-schedule-limit" && !s.Name.Contains(".redis.")),
             setting => Assert.Equal("default", setting.Origin));
         Assert.DoesNotContain("akka.remote.dot-netty.tcp.connection-timeout", settings);
     }

@@ -333,7 +333,7 @@ public class ServerTests(ITestOutputHelper print)
     [InlineData("--seed nowhere: it must be host:port", "--seed", "nowhere")]
     [InlineData("--set nonsense: it must be of the form key=value", "--set", "nonsense")]
     [InlineData("api-version", "--set", "tikv.pd.api-version=v9")]
-    [InlineData("--set tikv.pd.api=v2: tikv.pd.api is not a setting; tikv.pd has api-version, ", "--set", "tikv.pd.api=v2")]
+    [InlineData("--set tikv.pd.api: tikv.pd.api is not a setting; tikv.pd has api-version, ", "--set", "tikv.pd.api=v2")]
     [InlineData("tikv.grpc.keep-alive-time = 0s is not allowed", "--set", "tikv.grpc.keep-alive-time=0s")]
     [InlineData("tikv.grpc.idle-timeout = 1ms is not allowed", "--set", "tikv.grpc.idle-timeout=1ms")]
     [InlineData("tikv.grpc.max-streams-per-connection = 0 is not allowed", "--set", "tikv.grpc.max-streams-per-connection=0")]

@@ -9,10 +9,13 @@ public sealed class SharedPlayground : IAsyncLifetime
 
     public string ActorAddress => _playground.ActorAddress;
 
+    public int PortOffset => _playground.PortOffset;
+
     public string Management => _playground.Management;
 
     public async Task InitializeAsync() => _playground = await PlaygroundProcess.StartAsync(
-        "--ephemeral --set tikv.pd.replica-schedule-limit=63", PlaygroundProcess.FreePortOffset());
+        "--ephemeral --set tikv.pd.replica-schedule-limit=63 --set akka.persistence.journal.redis.configuration-string=hunter2",
+        PlaygroundProcess.FreePortOffset());
 
     public async Task DisposeAsync() => await _playground.DisposeAsync();
 }

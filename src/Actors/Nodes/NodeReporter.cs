@@ -24,9 +24,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     private readonly NodeRecords _records = NodeRecords.Get(system);
 
     private readonly Lazy<IReadOnlyList<NodeSetting>> _settings = new(
-        () => NodeSettingList.Of(
-            system.Settings.Config,
-            system.Settings.Setup.Get<SettingOrigins>() is { HasValue: true } given ? given.Value : SettingOrigins.OfApplication));
+        () => NodeSettingList.Of(system.Settings.Config, SettingOrigins.Of(system)));
 
     /// <summary>Returns the name of a level as reports and requests have it.</summary>
     public static string NameOf(LogLevel level) => level.StringFor().ToLowerInvariant();

@@ -36,7 +36,8 @@ internal static class NodeSettingList
 
     public static IReadOnlyList<NodeSetting> Of(Config config, SettingOrigins origins)
     {
-        var ofAkka = AkkaDefaults();
+        var ofAkka = AkkaDefaults(assembly => assembly.Split('.') is ["Akka", ..] and not [_, "TestKit", ..]);
+        var shown = new ShownSettings(origins);
         var sources = origins.WithDefaults(TikvSettings.Reference()).Sources
             .Select(source => (source.Origin, Values: ConfigValues.Of(source.Config))).ToList();
         return
@@ -44,7 +45,7 @@ internal static class NodeSettingList
             .. ConfigValues.Of(config).Where(s => !ofAkka.Contains((s.Key, s.Value))).Select(s => new NodeSetting
             {
                 Name = s.Key,
-                Value = ReportSize.Shorten(ConfigValues.WithoutSecret(s.Key, s.Value), MaxValueLength),
+                Value = ReportSize.Shorten(shown.ValueOf(s.Key, s.Value), MaxValueLength),
                 Origin = sources.Find(source => source.Values.GetValueOrDefault(s.Key) == s.Value).Origin ?? origins.Other,
                 IsPerNode = _perNode.Any(start => s.Key.StartsWith(start, StringComparison.Ordinal)),
             }),
@@ -55,11 +56,12 @@ internal static class NodeSettingList
     /// Returns the defaults of all loaded parts of Akka. Each part adds its own to the configuration when it is first used, so nodes with
     /// different roles have different ones.
     /// </summary>
-    private static HashSet<(string Name, string Value)> AkkaDefaults() =>
+    /// <param name="isPart">Selects the assemblies by their names.</param>
+    public static HashSet<(string Name, string Value)> AkkaDefaults(Func<string, bool> isPart) =>
     [
         // The node's own defaults name settings of Akka.Persistence, even if the node never loads it.
         .. AppDomain.CurrentDomain.GetAssemblies().Append(typeof(Eventsourced).Assembly)
-            .Where(a => !a.IsDynamic && a.GetName().Name?.Split('.') is ["Akka", ..] and not [_, "TestKit", ..])
+            .Where(a => !a.IsDynamic && isPart(a.GetName().Name ?? ""))
             .SelectMany(a => _defaults.GetOrAdd(a, DefaultsIn)),
     ];
 

@@ -1,3 +1,4 @@
+using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
 
@@ -22,8 +23,14 @@ public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string 
 
     internal string Other => other;
 
+    /// <summary>The sources that come with the program. Their origin doesn't tell them from a file that is named "default".</summary>
+    internal IReadOnlyList<Config> Defaults { get; private init; } = [];
+
     /// <summary>Returns these origins with further defaults, which are weaker than all sources so far.</summary>
-    public SettingOrigins WithDefaults(Config defaults) => new([.. sources, new SettingSource(Default, defaults)], other);
+    public SettingOrigins WithDefaults(Config defaults) =>
+        new([.. sources, new SettingSource(Default, defaults)], other) { Defaults = [.. Defaults, defaults] };
+
+    internal static SettingOrigins Of(ActorSystem system) => system.Settings.Setup.Get<SettingOrigins>().GetOrElse(OfApplication);
 }
 
 /// <summary>A part of a node's configuration.</summary>

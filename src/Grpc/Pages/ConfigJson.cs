@@ -1,6 +1,6 @@
 using System.Text.Json;
-using Akka.Configuration;
-using TiKvActors.Actors;
+using Akka.Actor;
+using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Grpc.Pages;
 
@@ -13,13 +13,13 @@ public static class ConfigJson
         new() { WriteIndented = true, Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <param name="sections">Settings that TiKV's tools look for, under TiKV's names.</param>
-    public static string Text(Config config, params IEnumerable<(string Name, object Settings)> sections)
+    public static string Text(ActorSystem system, params IEnumerable<(string Name, object Settings)> sections)
     {
         var keys = new SortedDictionary<string, object>(StringComparer.Ordinal);
         foreach (var (name, settings) in sections)
             keys.Add(name, settings);
-        foreach (var (name, value) in ConfigValues.Of(config))
-            keys.TryAdd(name, ConfigValues.WithoutSecret(name, value));
+        foreach (var (name, value) in ShownSettings.Of(system))
+            keys.TryAdd(name, value);
         return JsonSerializer.Serialize(keys, _options);
     }
 }

@@ -1,4 +1,4 @@
-using Akka.Configuration;
+using Akka.Actor;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -14,17 +14,17 @@ internal static class StatusPages
     {
         routes.MapGet("/status", () => actors.Node.Health is null ? NotServing() : Results.Ok());
         routes.MapGet("/config", () => ModeOf(actors) is { } mode
-            ? Results.Text(Settings(actors.System.Settings.Config, mode) + "\n", ConfigJson.ContentType)
+            ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
             : NotServing());
         actors.System.Settings.Setup.Get<StatusPagesSetup>().Value?.Map(routes);
     }
 
     /// <summary>Returns the settings in force, with some of them repeated under TiKV's names.</summary>
-    private static string Settings(Config config, APIVersion mode)
+    private static string Settings(ActorSystem system, APIVersion mode)
     {
-        var region = config.GetConfig("tikv.region");
+        var region = system.Settings.Config.GetConfig("tikv.region");
         return ConfigJson.Text(
-            config,
+            system,
             ("storage", new Dictionary<string, object>
             {
                 ["api-version"] = mode == APIVersion.V2 ? 2 : 1,

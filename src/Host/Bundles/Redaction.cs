@@ -80,7 +80,7 @@ internal static partial class Redaction
     {
         (Finding finding, "problem" or "remedy") => !finding.HasQuote,
 
-        // Nodes replace the secrets that they know by name, but an application's own settings can have any name.
+        // Nodes hide secrets, but show their operators paths and labels, which strangers need not see.
         (NodeSetting setting, "value") => setting.Origin == "default" || Quantity().IsMatch(setting.Value),
         _ => _allowed.TryGetValue(message.Descriptor.FullName, out var fields) && fields.Contains(field.Name),
     };

@@ -103,7 +103,7 @@ internal sealed class ManagementServer : IAsyncDisposable
 
         var strict = web.MapGroup("").WithMetadata(new KnownParameters());
         strict.MapMethods("/safe-to-stop", getOrHead, () => SafeToStopAsync(host));
-        strict.MapGet("/config", () => Results.Text(ConfigJson.Text(host.System.Settings.Config) + "\n", Json));
+        strict.MapGet("/config", () => Results.Text(ConfigJson.Text(host.System) + "\n", Json));
         strict.MapGet(
             "/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
         strict.MapDelete(MemberPath, (HttpContext http, string address) => Change(host, settings, http, address, "leave"));

@@ -42,7 +42,8 @@ internal static class UserSettings
         }
         catch (FormatException e)
         {
-            throw new CommandException(ExitCode.BadUsage, $"--set {setting}: {e.Message}");
+            // The value may be a secret, and a server's errors end up in logs.
+            throw new CommandException(ExitCode.BadUsage, $"--set {setting.Split('=')[0]}: {e.Message}");
         }
     }
 

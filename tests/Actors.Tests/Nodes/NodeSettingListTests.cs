@@ -28,6 +28,7 @@ public sealed class NodeSettingListTests
     {
         var settings = List(file: "akka { actor.creation-timeout = 7s, loglevel = INFO }");
         Assert.Equal("my.conf", settings["akka.actor.creation-timeout"].Origin);
+        Assert.Equal("7s", settings["akka.actor.creation-timeout"].Value);
         Assert.Equal("default", settings["akka.scheduler.tick-duration"].Origin);
         Assert.DoesNotContain("akka.loglevel", settings);
         Assert.DoesNotContain("akka.actor.ask-timeout", settings);
@@ -40,6 +41,11 @@ public sealed class NodeSettingListTests
     [InlineData("akka.discovery.cloud.Client-Secret", "hunter2")]
     [InlineData("tikv.monitoring.otlp-endpoint", "https://me:hunter2@collector:4317")]
     [InlineData("tikv.monitoring.otlp-endpoint", "https://collector/v1/traces?key=hunter2")]
+    [InlineData("tikv.monitoring.otlp-endpoint", "https://collector/hunter2/v1/traces")]
+    [InlineData("akka.persistence.journal.redis.configuration-string", "cache:6379,password=p")]
+    [InlineData("akka.remote.dot-netty.tcp.ssl.certificate.password", "1234")]
+    [InlineData("akka.shop.pin", "1234")]
+    [InlineData("tikv.shop.key", "hunter2")]
     public void Secret_is_replaced(string name, string value)
     {
         var setting = List(file: $"{name} = \"{value}\"")[name];
