@@ -66,6 +66,7 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
                 KeepAliveTimeout = Time("keep-alive-timeout"),
                 IdleTimeout = Time("idle-timeout"),
                 Tls = TlsSettings.From(system),
+                Browsers = BrowserGuard.Of(system),
             })
         {
             AdvertisedHost = config.GetString("advertised-host") is { Length: > 0 } advertised ? advertised

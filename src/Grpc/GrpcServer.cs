@@ -65,20 +65,20 @@ internal sealed class GrpcServer : IAsyncDisposable
             web.MapGrpcService(service.Define(guard, web.Lifetime.ApplicationStopping));
         web.MapGrpcHealthChecksService();
         web.MapGrpcReflectionService();
-        pages?.Invoke(GuardPages(web, settings.Access));
+        pages?.Invoke(GuardPages(web, settings));
         await web.StartAsync(settings.Host, settings.Port, portKey).ConfigureAwait(false);
         return new GrpcServer(web, endpoint!.IPEndPoint?.Port ?? 0);
     }
 
     /// <summary>Returns the routes for pages. The route, and not a header that a client chooses, tells a page from a gRPC call.</summary>
-    private static IEndpointRouteBuilder GuardPages(WebApplication web, NodeAccess? access)
+    private static IEndpointRouteBuilder GuardPages(WebApplication web, GrpcSettings settings)
     {
-        if (access is null)
+        if (settings.Access is not { } access)
             return web;
         var guard = new PageGuard(access);
         web.UseWhen(
             http => http.GetEndpoint()?.Metadata.GetMetadata<PageGuard>() is not null,
-            pages => pages.Use(guard.CheckAsync).Use(guard.RecordAsync));
+            pages => pages.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync));
         return web.MapGroup("").WithMetadata(guard);
     }
 

@@ -30,6 +30,9 @@ public sealed record GrpcSettings(string Host, int Port)
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
 
+    /// <summary>Keeps other web sites from the port's HTTP pages.</summary>
+    internal BrowserGuard Browsers { get; init; } = new([]);
+
     /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
     internal NodeAccess? Access { get; init; }
 }

@@ -22,9 +22,6 @@ internal sealed class ManagementServer : IAsyncDisposable
     private const string Json = ConfigJson.ContentType;
     private const string MemberPath = "/cluster/members/{address}";
 
-    /// <summary>The pages that programs call by any name of a service. They change nothing, and show no keys or settings.</summary>
-    private static readonly string[] _probes = ["/alive", "/ready", "/safe-to-stop", "/metrics"];
-
     private readonly WebApplication _web;
 
     private ManagementServer(WebApplication web) => _web = web;
@@ -40,7 +37,7 @@ internal sealed class ManagementServer : IAsyncDisposable
             ? WebServer.WithTls(tls, host.Access, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
-        Guard(web, host, settings);
+        web.Use(BrowserGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
         web.Use(new PageGuard(host.Access).CheckAsync);
         reword ??= message => message;
         var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword));
@@ -64,14 +61,6 @@ internal sealed class ManagementServer : IAsyncDisposable
         var builder = WebServer.NewBuilder(ConnectionKind.Management);
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Limits.MaxRequestLineSize = 128 * 1024);
         return builder;
-    }
-
-    private static void Guard(WebApplication web, TikvHost host, ManagementSettings settings)
-    {
-        // With TLS, a browser checks the name against the certificate.
-        var guard = new BrowserGuard(
-            settings.Tls is null ? [.. settings.HostNames, Cluster.Get(host.System).SelfAddress.Host ?? "localhost"] : ["*"]);
-        web.Use((http, next) => _probes.Contains(http.Request.Path.Value) ? next(http) : guard.CheckAsync(http, next));
     }
 
     /// <summary>Adds the reason to a response with the status 405, which ASP.NET leaves empty.</summary>

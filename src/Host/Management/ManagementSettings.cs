@@ -23,9 +23,6 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
 
     public DataAccess Data { get; init; } = DataAccess.Read;
 
-    /// <summary>The names by which a browser may call the port; <c>*</c> stands for all.</summary>
-    public IReadOnlyList<string> HostNames { get; init; } = [];
-
     public string Url => $"{(Tls is null ? "http" : "https")}://{NetworkAddress.Join(Host, Port)}";
 
     public static Config Reference() =>
@@ -51,7 +48,6 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
                 "write" => DataAccess.Write,
                 var other => throw new ConfigurationException($"tikv.management.data = {other} is not allowed: use off, read or write"),
             },
-            HostNames = [.. config.GetStringList("allowed-hosts"), config.GetString("host")],
         };
         if (settings is { Enabled: true, Tls: null })
             PortSecurity.CheckPlaintext(system, settings.Host, "the port for management (tikv.management)");

@@ -241,7 +241,7 @@ public sealed class ConsoleBrowserTests
     public async Task Console_is_loaded_by_its_first_request_and_obeys_its_settings()
     {
         await using var playground = await StartAsync(
-            "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set tikv.management.allowed-hosts=[db]");
+            "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set tikv.allowed-hosts=[db]");
         using var http = new HttpClient { BaseAddress = new Uri(playground.Management), DefaultRequestHeaders = { Host = "db" } };
         await http.GetStringAsync("/metrics");
         Assert.False(IsLoaded());

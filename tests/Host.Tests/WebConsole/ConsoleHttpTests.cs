@@ -121,6 +121,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         string[] requests =
         [
             "GET /data", "GET /config", "POST /actions/pause-scheduler?scheduler=balance-leader", "DELETE /cluster/members/127.0.0.1:1",
+            $"GET http://{cluster.Endpoint}/pd/api/v1/regions", $"GET http://127.0.0.1:{20180 + cluster.PortOffset}/config",
         ];
         foreach (var request in requests)
         {

@@ -25,6 +25,8 @@ tikv.tls {
 }
 {{- else if .Values.tls.allowPlaintext }}
 tikv.allow-plaintext = on
+{{- $service := printf "%s.%s" .Release.Name .Release.Namespace }}
+tikv.allowed-hosts = ["{{ .Release.Name }}", "{{ $service }}", "{{ $service }}.svc", "{{ include "tikvactors.domain" . }}"]
 {{- else }}
 {{- fail "set tls.secretName, or permit a cluster without TLS with tls.allowPlaintext=true" }}
 {{- end }}
