@@ -139,7 +139,7 @@ public sealed class GrpcNode : IAsyncDisposable
         if (hasStore)
         {
             _store = await ListenAsync(
-                _settings.StorePort, "tikv.grpc.port", StoreServices(actors),
+                _settings.StorePort, "tikv.grpc.port", StoreServices(actors, _access),
                 _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }), pages: null).ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
             LocalStore = new LocalStore(actors, _rules, _access, Advertised.Store, _settings.Common.MaxReceiveBytes);
@@ -163,9 +163,9 @@ public sealed class GrpcNode : IAsyncDisposable
         Serving = ServeAsync(actors, hasStore, isServer);
     }
 
-    private GrpcService[] StoreServices(NodeActors actors)
+    private GrpcService[] StoreServices(NodeActors actors, NodeAccess? access)
     {
-        var service = new KvService(actors, _rules, _access);
+        var service = new KvService(actors, _rules, access);
         return
         [
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
@@ -213,7 +213,7 @@ public sealed class GrpcNode : IAsyncDisposable
         {
             await _registration.WaitAsync(_closing.Token).ConfigureAwait(false);
             var mode = own.Node.Engines?.Ident?.ApiVersion ?? APIVersion.V2;
-            await WarmUp.OnceAsync([.. hasStore ? StoreServices(own) : [], .. PdServices(own)], mode, Report)
+            await WarmUp.OnceAsync([.. hasStore ? StoreServices(own, access: null) : [], .. PdServices(own)], mode, Report)
                 .WaitAsync(_closing.Token).ConfigureAwait(false);
         }
         catch (Exception e)

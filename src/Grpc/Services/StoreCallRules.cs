@@ -16,7 +16,7 @@ internal sealed class StoreCallRules(uint maxResponseBytes, Redirections redirec
     public void Prepare(IRegionRequest request, TimeSpan? timeLeft)
     {
         var context = request.Context ??= new Context();
-        if (context.MaxResponseBytes == 0)
+        if (context.MaxResponseBytes == 0 || context.MaxResponseBytes > maxResponseBytes)
             context.MaxResponseBytes = maxResponseBytes;
         // Lets the store drop the request when its caller no longer waits.
         if (context.MaxExecutionDurationMs == 0 && timeLeft is { } left)
