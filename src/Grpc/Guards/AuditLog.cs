@@ -18,7 +18,8 @@ namespace TiKvActors.Grpc.Guards;
 /// <param name="directory">The node's data directory; empty if it has none.</param>
 internal sealed partial class AuditLog(Func<ActorSystem> system, string directory, FileWrites files, TimeProvider time)
 {
-    public const int MaxRequestLength = 2000;
+    /// <summary>Above the largest body that PD's pages accept, so that no padding pushes a parameter out of its record.</summary>
+    private const int MaxRequestLength = 5 << 20;
 
     private const int MaxRefusalsPerSecond = 10;
     private const long MaxFileBytes = 8 << 20;
@@ -35,11 +36,28 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
     private readonly Dictionary<string, (TokenBucket Bucket, int LeftOut)> _refused = [];
     private readonly long _origin = time.GetTimestamp();
 
+    /// <summary>Returns the body of a request without the white space and the escapes that JSON doesn't need.</summary>
+    public static string Compact(byte[] body)
+    {
+        if (body.Length == 0)
+            return "";
+        try
+        {
+            using var document = JsonDocument.Parse(body);
+            return JsonSerializer.Serialize(document, _json);
+        }
+        // The second exception is that for a string that is not Unicode.
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        {
+            return Encoding.UTF8.GetString(body).Trim();
+        }
+    }
+
     /// <param name="request">The parameters, without values of keys; null if the action says it all.</param>
     public void RecordChange(Caller caller, string action, string? request, string outcome)
     {
         if (request is not null)
-            request = UrlSecrets().Replace(request.Length > MaxRequestLength ? request[..MaxRequestLength] : request, "…");
+            request = Shorten(UrlAfterScheme().Replace(request, url => WithoutSecrets(url.Value)));
         var text = $"{action}: requested by {caller}; {outcome}";
         Record(Kind.Action, "changes", NewEntry(caller, action, outcome) with { Request = request }, $"{text} {request}".TrimEnd());
     }
@@ -93,9 +111,24 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
             DurableFile.Sync(file);
     }
 
-    /// <summary>Matches the user and password of a URL, and its parameters.</summary>
-    [GeneratedRegex(@"(?<=://)[^""\s]*(?=@)|(?<=://[^""\s?]*\?)[^""\s]+")]
-    private static partial Regex UrlSecrets();
+    private static string Shorten(string request) => request.Length <= MaxRequestLength
+        ? request
+        : $"{request[..MaxRequestLength]}… ({request.Length - MaxRequestLength} more characters)";
+
+    /// <summary>Removes the user, the password and the parameters of a URL.</summary>
+    private static string WithoutSecrets(string url)
+    {
+        var userEnd = url.LastIndexOf('@');
+        var query = url.IndexOf('?', StringComparison.Ordinal);
+        if (query >= 0 && query < userEnd)
+            return "…";
+        if (query >= 0)
+            url = $"{url[..query]}?…";
+        return userEnd < 0 ? url : $"…{url[userEnd..]}";
+    }
+
+    [GeneratedRegex(@"(?<=://)[^""\s]+")]
+    private static partial Regex UrlAfterScheme();
 
     private sealed record Entry(DateTime Time, string Caller, string Name, string? Address, string Action, string Outcome)
     {

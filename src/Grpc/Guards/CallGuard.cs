@@ -10,6 +10,7 @@ namespace TiKvActors.Grpc.Guards;
 internal sealed class CallGuard(NodeAccess access)
 {
     private const string Done = "done";
+    private const string Unknown = "its outcome is unknown";
 
     public UnaryServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(string method, UnaryServerMethod<TRequest, TResponse> handler)
         where TRequest : class
@@ -24,7 +25,7 @@ internal sealed class CallGuard(NodeAccess access)
             if (!rule.IsAudited)
                 return await handler(request, call).ConfigureAwait(false);
 
-            var outcome = "its outcome is unknown";
+            var outcome = Unknown;
             try
             {
                 var response = await handler(request, call).ConfigureAwait(false);
@@ -38,7 +39,9 @@ internal sealed class CallGuard(NodeAccess access)
             }
             finally
             {
-                access.Audit.RecordChange(caller, ActionOf(method), request.ToString(), outcome);
+                // PD refuses a backup that has credentials in its location, or a key in place of the key's source.
+                var mayHaveSecret = request is CreateFeedRequest or AddBackupScheduleRequest && outcome is not (Done or Unknown);
+                access.Audit.RecordChange(caller, ActionOf(method), mayHaveSecret ? null : request.ToString(), outcome);
             }
         };
 

@@ -1,4 +1,3 @@
-using System.Text;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Access;
@@ -8,6 +7,8 @@ namespace TiKvActors.Grpc.Guards;
 /// <summary>Checks the requests for HTTP pages. Thread-safe.</summary>
 public sealed class PageGuard(NodeAccess access)
 {
+    private const int MaxRefusedActionLength = 200;
+
     /// <summary>Answers with 403 if the caller lacks the grant for a page, and passes the request on otherwise.</summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
@@ -23,7 +24,7 @@ public sealed class PageGuard(NodeAccess access)
             return;
         }
 
-        await (access.WhyDenied(access.Rules, caller, new Need(level), ActionOf(http)) is { } denial
+        await (access.WhyDenied(access.Rules, caller, new Need(level), Shorten(ActionOf(http))) is { } denial
             ? RefuseAsync(http, StatusCodes.Status403Forbidden, denial)
             : next(http)).ConfigureAwait(false);
     }
@@ -47,16 +48,17 @@ public sealed class PageGuard(NodeAccess access)
         finally
         {
             // The length of a buffered body is what the page has read, so this doesn't wait for the client.
-            var body = new byte[Math.Min(http.Request.Body.Length, AuditLog.MaxRequestLength)];
+            var body = new byte[http.Request.Body.Length];
             http.Request.Body.Position = 0;
             await http.Request.Body.ReadExactlyAsync(body).ConfigureAwait(false);
-            var request = $"{http.Request.QueryString} {Encoding.UTF8.GetString(body)}".Trim();
+            var request = $"{http.Request.QueryString} {AuditLog.Compact(body)}".Trim();
             access.Audit.RecordChange(Callers.Of(http), ActionOf(http), request, outcome);
         }
     }
 
-    private static string ActionOf(HttpContext http) =>
-        $"{http.Request.Method} {http.Request.Path}" is var action && action.Length > 200 ? action[..200] : action;
+    private static string ActionOf(HttpContext http) => $"{http.Request.Method} {http.Request.Path}";
+
+    private static string Shorten(string action) => action[..Math.Min(action.Length, MaxRefusedActionLength)];
 
     private static Task RefuseAsync(HttpContext http, int status, string reason) =>
         Results.Text(reason + "\n", statusCode: status).ExecuteAsync(http);

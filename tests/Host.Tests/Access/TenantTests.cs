@@ -287,10 +287,15 @@ public sealed class TenantTests(SecuredCluster cluster)
         await cluster.RunAsync("admin", 0, "ctl keyspace create audited");
         await Assert.ThrowsAsync<ServerErrorException>(
             () => cluster.Admin.Feeds.CreateAsync(new Feed { Name = "?", Location = "s3://ada:hunter2@bucket/?token=hunter2" }));
+        await Assert.ThrowsAsync<ServerErrorException>(
+            () => cluster.Admin.Feeds.CreateAsync(new Feed { Name = "?", Location = "/backups", KeyVariable = "hunter2" }));
+        var padded = new StringContent(new string(' ', 3000) + """{ "name": "p\u0061dded" }""");
+        (await cluster.Http("admin", PdPort).PostAsync($"/pd/api/v2/keyspaces?{new string('&', 3000)}", padded)).EnsureSuccessStatusCode();
         await cluster.RunAsync("intruder", 1, "ctl keyspace create stolen");
 
         await HasLineAsync("changes", "\"name\":\"admin\"", "/CreateKeyspace", "audited", "\"outcome\":\"done\"");
         await HasLineAsync("changes", "/CreateFeed", "failed: ");
+        await HasLineAsync("changes", "POST /pd/api/v2/keyspaces", """{\"name\":\"padded\"}""");
         await HasLineAsync("refusals", "\"address\":\"127.0.0.1\"", "user intruder has no grants");
         Assert.DoesNotContain("hunter2", await ReadAsync("changes"));
         Assert.Contains("user intruder", await cluster.Http("monitor", ManagementPort).GetStringAsync("/events?kind=refusal"));
