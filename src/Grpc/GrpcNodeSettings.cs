@@ -17,6 +17,9 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
     /// <summary>The shortest time that can be set: Kestrel's clock has a resolution of one second.</summary>
     private static readonly TimeSpan _minTime = TimeSpan.FromSeconds(1);
 
+    /// <summary>Leaves PD several chances to confirm the grants.</summary>
+    private static readonly TimeSpan _minStaleness = TimeSpan.FromSeconds(10);
+
     public static Config Reference { get; } =
         ConfigurationFactory.FromResource("TiKvActors.Grpc.reference.conf", typeof(GrpcNodeSettings).Assembly);
 
@@ -29,6 +32,9 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
         NetworkAddress.Join(AdvertisedHost, AdvertisedPdPort ?? PdPort),
         NetworkAddress.Join(AdvertisedHost, AdvertisedStorePort ?? StorePort),
         NetworkAddress.Join(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
+
+    /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
+    public TimeSpan MaxGrantStaleness { get; private init; }
 
     private string AdvertisedHost { get; init; } = "";
 
@@ -50,6 +56,9 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
         var receiving = config.IsAuto("max-receiving-size")
             ? ResourceBudget.From(system).ReceivingBytes
             : Positive("max-receiving-size", config.ReadByteSize("max-receiving-size") ?? 0);
+        var staleness = system.WithFallback(Reference).ReadTimeSpan("tikv.access.max-staleness");
+        if (staleness < _minStaleness)
+            throw new ConfigurationException("tikv.access.max-staleness must be a time of at least 10s");
         return new GrpcNodeSettings(
             config.ReadBoolean("enabled"),
             config.ReadInt("pd-port"),
@@ -71,6 +80,7 @@ public sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, i
         {
             AdvertisedHost = config.GetString("advertised-host") is { Length: > 0 } advertised ? advertised
                 : host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) ? publicHost : host,
+            MaxGrantStaleness = staleness,
             AdvertisedPdPort = Port("advertised-pd-port"),
             AdvertisedStorePort = Port("advertised-port"),
             AdvertisedStatusPort = Port("advertised-status-port"),

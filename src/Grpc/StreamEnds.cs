@@ -48,7 +48,7 @@ internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)
         }
         catch (OperationCanceledException) when (!context.CancellationToken.IsCancellationRequested && end.IsCancellationRequested)
         {
-            throw permit?.Denial is { } denial ? CallGuard.Denied(denial) : RpcErrors.Unavailable("the server is stopping");
+            throw permit?.Failure ?? RpcErrors.Unavailable("the server is stopping");
         }
         catch (InvalidOperationException e) when (context.GetHttpContext().RequestAborted.IsCancellationRequested)
         {

@@ -40,7 +40,8 @@ internal sealed class TikvHost : IAsyncDisposable
     private TikvHost(ActorSystem system, NodePlan plan, bool ownsSystem, Func<Task>? restarted)
     {
         (_system, _plan, _ownsSystem, _restarted) = (system, plan, ownsSystem, restarted);
-        Access = new NodeAccess(() => _system, plan.Config.GetString("tikv.data-directory", ""), hasTls: plan.Grpc.Common.Tls is not null);
+        var directory = plan.Config.GetString("tikv.data-directory", "");
+        Access = new NodeAccess(() => _system, directory, hasTls: plan.Grpc.Common.Tls is not null, plan.Grpc.MaxGrantStaleness);
     }
 
     /// <summary>The access control of all ports of the node.</summary>

@@ -47,6 +47,7 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
         switch (message)
         {
             case Signal.Poll:
+                access.EndStreamsIfStale();
                 Tikv.Get(Context.System).AccessWarnings = access.Warnings;
                 var request = new GetAccessRequest { Header = new RequestHeader() };
                 if (_hasAnswer)
@@ -56,7 +57,11 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
             case GetAccessResponse { Header.Error: null } response when IsOwnCluster(response.Header.ClusterId):
                 OnAnswer(response);
                 break;
-            case GetAccessResponse:
+            case TsoResponse { Header.Error: null }:
+                access.Confirm();
+                _ = access.SaveAsync();
+                break;
+            case GetAccessResponse or TsoResponse:
                 break;
             case AccessPolicy policy:
                 if (IsOwnCluster(policy.ClusterId) && !IsOlder(policy))
@@ -83,6 +88,11 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
             _pd.Tell(new RestoreAccessRequest { Header = new RequestHeader { ClusterId = older.ClusterId }, Policy = Known }, Self);
         else if (response.Policy is { } policy)
             access.Learn(policy);
+        // A PD that is cut off may still answer from its memory, but it issues no timestamps.
+        if (Known.IsEnabled)
+            _pd.Tell(new TsoRequest { Header = new RequestHeader { ClusterId = Known.ClusterId }, Count = 1 }, Self);
+        else
+            access.Confirm();
         // This also repeats a write that has failed.
         _ = access.SaveAsync();
     }

@@ -19,6 +19,8 @@ namespace TiKvActors.Grpc.Guards;
 public sealed class NodeAccess : IAsyncDisposable
 {
     private const string NotEnforced = "access control is on, but the node has no TLS, so it lets every client do everything. Set tikv.tls";
+    private const string Stale = "the node refuses all users, because PD has not confirmed their grants within tikv.access.max-staleness. "
+        + "Until PD answers, use another node, or a node's certificate";
 
     /// <summary>How long a user's call waits for the rules at a node that has just started.</summary>
     private static readonly TimeSpan _rulesTimeout = TimeSpan.FromSeconds(2);
@@ -29,6 +31,8 @@ public sealed class NodeAccess : IAsyncDisposable
     private readonly TimeProvider _time = TimeProvider.System;
     private readonly long _origin = TimeProvider.System.GetTimestamp();
     private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _confirmed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly PolicyAge _age;
     private readonly ConcurrentDictionary<StreamPermit, byte> _streams = new();
     private readonly ConcurrentDictionary<string, byte> _warnings = new();
     private readonly PdPace _pace = new();
@@ -44,17 +48,23 @@ public sealed class NodeAccess : IAsyncDisposable
     /// <summary>Reads the last policy from the disk.</summary>
     /// <param name="system">Returns the node's current actor system.</param>
     /// <param name="directory">The node's data directory; empty if it has none.</param>
-    internal NodeAccess(Func<ActorSystem> system, string directory, bool hasTls)
+    internal NodeAccess(Func<ActorSystem> system, string directory, bool hasTls, TimeSpan maxStaleness)
     {
-        (_system, _hasTls) = (system, hasTls);
+        _system = system;
+        _hasTls = hasTls;
+        _age = new PolicyAge(maxStaleness);
         _store = new StoreGuard(new GuardedStore(system));
         _files = new FileWrites((file, cause) => Log.FileNotWritten(file, cause));
         Audit = new AuditLog(system, directory, _files, _time);
-        _policyFile = hasTls && directory.Length > 0 ? new PolicyFile(directory) : null;
+        _policyFile = _hasTls && directory.Length > 0 ? new PolicyFile(directory) : null;
         if (_policyFile?.Read() is { } saved)
         {
             (_rules, _saved) = (new AccessRules(saved), saved);
             _known.SetResult();
+            // A time in the future means that the clock was set back, so the age is unknown.
+            var age = _time.GetUtcNow() - _policyFile.ConfirmedAt;
+            if (age >= TimeSpan.Zero)
+                _age.Confirm(Now - age);
         }
     }
 
@@ -64,7 +74,14 @@ public sealed class NodeAccess : IAsyncDisposable
     internal AccessRules Rules => _rules;
 
     /// <summary>What is wrong with the node's access control or its audit log.</summary>
-    internal IReadOnlyList<string> Warnings => [.. Rules.Policy.IsEnabled && !_hasTls ? [NotEnforced] : (string[])[], .. _files.Failures];
+    internal IReadOnlyList<string> Warnings =>
+        Rules.Policy.IsEnabled && !_hasTls ? [NotEnforced, .. _files.Failures]
+        : IsStale ? [Stale, .. _files.Failures]
+        : [.. _files.Failures];
+
+    private TimeSpan Now => _time.GetElapsedTime(_origin);
+
+    private bool IsStale => Rules.Policy.IsEnabled && _age.IsStale(Now);
 
     private ILoggingAdapter Log => Logging.GetLogger(_system(), "access");
 
@@ -98,17 +115,36 @@ public sealed class NodeAccess : IAsyncDisposable
             Log.AccessNotEnforced(NotEnforced);
     }
 
-    /// <summary>Saves the policy in force, unless the file has it. Call it from the thread that calls <see cref="Learn"/>.</summary>
+    /// <summary>Notes that the policy in force is PD's current one.</summary>
+    internal void Confirm()
+    {
+        _age.Confirm(Now);
+        _confirmed.TrySetResult();
+    }
+
+    /// <summary>Ends the streams of users if PD has not confirmed the policy for too long.</summary>
+    internal void EndStreamsIfStale()
+    {
+        if (!IsStale)
+            return;
+        foreach (var stream in _streams.Keys)
+            stream.EndIfOfUser(new Status(StatusCode.Unavailable, Stale));
+    }
+
+    /// <summary>Saves the policy in force, and its age. Call it from the thread that calls <see cref="Learn"/>.</summary>
     /// <returns>The version that the node would go by after a restart.</returns>
     internal async Task<ulong> SaveAsync()
     {
         var policy = Rules.Policy;
-        if (_policyFile is not { } file || !_known.Task.IsCompleted || ReferenceEquals(policy, _saved))
+        if (_policyFile is not { } file || !_known.Task.IsCompleted || (!policy.IsEnabled && ReferenceEquals(policy, _saved)))
             return policy.Version;
+        var confirmedAt = _time.GetUtcNow().UtcDateTime - _age.At(Now);
         await _files.AddAsync(file.Path, () =>
         {
-            file.Write(policy);
+            if (!ReferenceEquals(policy, _saved) || !File.Exists(file.Path))
+                file.Write(policy);
             _saved = policy;
+            file.ConfirmedAt = confirmedAt;
         }).ConfigureAwait(false);
         return _saved?.Version ?? 0;
     }
@@ -117,20 +153,22 @@ public sealed class NodeAccess : IAsyncDisposable
     internal void LearnSizes(IReadOnlyDictionary<uint, ulong> sizes) => _store.Sizes = sizes;
 
     /// <summary>Waits until the node knows a policy, if the caller's rights depend on it.</summary>
-    /// <exception cref="RpcException">UNAVAILABLE: the node has no saved policy, and PD does not answer.</exception>
+    /// <exception cref="RpcException">UNAVAILABLE: the node has no policy or a stale one, and PD does not answer.</exception>
     internal async ValueTask WaitForRulesAsync(Caller caller)
     {
-        if (caller.Kind != CallerKind.User || _known.Task.IsCompleted)
+        if (caller.Kind != CallerKind.User || (_known.Task.IsCompleted && !IsStale))
             return;
-        await _known.Task.WaitAsync(_rulesTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _confirmed.Task.WaitAsync(_rulesTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!_known.Task.IsCompleted)
             throw new RpcException(new Status(StatusCode.Unavailable, "the node has not learned the users' grants: PD does not answer"));
+        if (IsStale)
+            throw new RpcException(new Status(StatusCode.Unavailable, Stale));
     }
 
     /// <summary>Holds a request for PD back while its user is ahead of the <see cref="PdPace"/>.</summary>
     internal async ValueTask PaceAsync(Caller caller, object request, CancellationToken cancellation)
     {
-        while (!_pace.TryAdmit(Rules, caller, request, _time.GetElapsedTime(_origin)))
+        while (!_pace.TryAdmit(Rules, caller, request, Now))
             await Task.Delay(_pacePause, cancellation).ConfigureAwait(false);
     }
 

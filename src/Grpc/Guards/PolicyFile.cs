@@ -16,6 +16,13 @@ internal sealed class PolicyFile(string directory)
 
     public string Path { get; } = System.IO.Path.Combine(directory, "access");
 
+    /// <summary>When PD last confirmed the policy, in UTC. It is kept as the file's time, so a restart doesn't renew old grants.</summary>
+    public DateTime ConfirmedAt
+    {
+        get => File.GetLastWriteTimeUtc(Path);
+        set => File.SetLastWriteTimeUtc(Path, value);
+    }
+
     /// <returns>Null if the file is missing, unreadable or damaged. The node then refuses users until PD answers.</returns>
     public AccessPolicy? Read()
     {

@@ -13,7 +13,7 @@ internal sealed class StreamPermit(NodeAccess access, Caller caller, string meth
     public CancellationToken Revoked => _revoked.Token;
 
     /// <summary>Why the stream must end; null while it may go on.</summary>
-    public string? Denial { get; private set; }
+    public RpcException? Failure { get; private set; }
 
     /// <summary>Returns the permit of a stream; null if its server checks no access.</summary>
     public static StreamPermit? Of(ServerCallContext call) =>
@@ -42,10 +42,24 @@ internal sealed class StreamPermit(NodeAccess access, Caller caller, string meth
     public void Review()
     {
         lock (_needs)
-            Denial ??= _needs.Select(need => access.WhyDenied(access.Rules, caller, need, method)).FirstOrDefault(why => why is not null);
-        if (Denial is not null)
-            _ = _revoked.CancelAsync();
+        {
+            var denials = _needs.Select(need => access.WhyDenied(access.Rules, caller, need, method)).OfType<string>();
+            if (Failure is null && denials.FirstOrDefault() is { } denial)
+                End(CallGuard.Denied(denial));
+        }
+    }
+
+    public void EndIfOfUser(Status status)
+    {
+        if (caller.Kind == CallerKind.User)
+            End(new RpcException(status));
     }
 
     public void Dispose() => access.Forget(this);
+
+    private void End(RpcException failure)
+    {
+        Failure ??= failure;
+        _ = _revoked.CancelAsync();
+    }
 }

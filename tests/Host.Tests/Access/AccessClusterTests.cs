@@ -1,7 +1,9 @@
 using System.Security.Cryptography;
+using Grpc.Core;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Tests.Examples;
+using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Host.Tests.Access;
 
@@ -42,41 +44,45 @@ public sealed class AccessClusterTests
         await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
         await cluster.RunAsync("admin", 0, "ctl user grant guest monitor");
         await Eventually.TrueAsync(() => File.Exists(cluster.FileOf("store-3", "access")), "the store has saved a policy");
-        await TypeAsync("stop 3", "stopped");
+        await TypeAsync(cluster, "stop 3", "stopped");
         Assert.Contains("no answer from", await cluster.RunAsync("admin", 0, "ctl user remove guest"));
-        await TypeAsync("stop 2", "stopped");
-        await TypeAsync("stop 1", "stopped");
+        await TypeAsync(cluster, "stop 2", "stopped");
+        await TypeAsync(cluster, "stop 1", "stopped");
         File.Delete(cluster.FileOf("store-2", "access"));
 
         await cluster.Playground.TypeAsync("start 2\nstart 3");
-        await AnswersAsync(node: 3, "shop", 403);
-        await AnswersAsync(node: 3, "guest", 200);
-        await AnswersAsync(node: 2, "monitor", 503);
-        await AnswersAsync(node: 2, "node", 200);
+        await AnswersAsync(cluster, node: 3, "shop", 403);
+        await AnswersAsync(cluster, node: 3, "guest", 200);
+        await AnswersAsync(cluster, node: 2, "monitor", 503);
+        await AnswersAsync(cluster, node: 2, "node", 200);
 
         await cluster.Playground.TypeAsync("start 1");
-        await AnswersAsync(node: 3, "guest", 403);
-        await AnswersAsync(node: 2, "monitor", 200);
+        await AnswersAsync(cluster, node: 3, "guest", 403);
+        await AnswersAsync(cluster, node: 2, "monitor", 200);
+    }
 
-        async Task TypeAsync(string command, string answer)
-        {
-            var before = cluster.Playground.Output.Length;
-            await cluster.Playground.TypeAsync(command);
-            await Eventually.TrueAsync(() => cluster.Playground.Output[before..].Contains(answer), () => cluster.Playground.Output);
-        }
+    /// <summary>The node that stays runs PD itself, which must not confirm the grants without a majority.</summary>
+    [Fact]
+    public async Task Node_that_is_cut_off_stops_serving_users_even_after_a_restart()
+    {
+        await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 3 --set tikv.access.max-staleness=10s");
+        using var stream = new Tikv.TikvClient(cluster.Channel("shop", SecuredCluster.StorePort))
+            .BatchCommands(deadline: DateTime.UtcNow.AddMinutes(2));
+        await TypeAsync(cluster, "stop 3", "stopped");
+        await TypeAsync(cluster, "stop 2", "stopped");
 
-        Task AnswersAsync(int node, string user, int status)
-        {
-            var http = cluster.Http(user, SecuredCluster.ManagementPort + node - 1);
-            return Eventually.TrueAsync(
-                async () =>
-                {
-                    var request = http.GetAsync("/config");
-                    await ((Task)request).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                    return request.IsCompletedSuccessfully && (int)(await request).StatusCode == status;
-                },
-                $"node {node} answers {user} with {status}");
-        }
+        await AnswersAsync(cluster, node: 1, "monitor", 503);
+        var end = await Assert.ThrowsAsync<RpcException>(async () => await stream.ResponseStream.ReadAllAsync().CountAsync());
+        Assert.Equal(StatusCode.Unavailable, end.StatusCode);
+        Assert.Contains("tikv.access.max-staleness", end.Status.Detail);
+
+        await TypeAsync(cluster, "stop 1", "stopped");
+        await cluster.Playground.TypeAsync("start 1");
+        await AnswersAsync(cluster, node: 1, "node", 200);
+        Assert.Equal(503, (int)(await cluster.Http("monitor", SecuredCluster.ManagementPort).GetAsync("/config")).StatusCode);
+
+        await cluster.Playground.TypeAsync("start 2\nstart 3");
+        await AnswersAsync(cluster, node: 1, "monitor", 200);
     }
 
     [Fact]
@@ -139,5 +145,25 @@ public sealed class AccessClusterTests
         async Task<bool> AcceptsAsync() =>
             await Record.ExceptionAsync(() => shop.Raw.PutAsync("probe", "v")) is not { } refusal
             || !Assert.IsType<ServerErrorException>(refusal).Message.Contains("size limit of 4 MiB");
+    }
+
+    private static async Task TypeAsync(SecuredCluster cluster, string command, string answer)
+    {
+        var before = cluster.Playground.Output.Length;
+        await cluster.Playground.TypeAsync(command);
+        await Eventually.TrueAsync(() => cluster.Playground.Output[before..].Contains(answer), () => cluster.Playground.Output);
+    }
+
+    private static Task AnswersAsync(SecuredCluster cluster, int node, string user, int status)
+    {
+        var http = cluster.Http(user, SecuredCluster.ManagementPort + node - 1);
+        return Eventually.TrueAsync(
+            async () =>
+            {
+                var request = http.GetAsync("/config");
+                await ((Task)request).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                return request.IsCompletedSuccessfully && (int)(await request).StatusCode == status;
+            },
+            $"node {node} answers {user} with {status}");
     }
 }
