@@ -31,7 +31,8 @@ internal static class ChildProcess
     /// <summary>Sends a Unix signal, such as TERM.</summary>
     public static async Task SignalAsync(Process process, string signal)
     {
-        using var kill = Process.Start("kill", $"-{signal} {process.Id}");
+        // .NET would look for a program without a path in the working directory first.
+        using var kill = Process.Start("/bin/sh", ["-c", $"kill -{signal} {process.Id}"]);
         await kill.WaitForExitAsync();
     }
 }

@@ -10,7 +10,7 @@ public sealed partial class SharedBlockCache(long capacityBytes)
 
     public long UsedBytes => (long)Cache.GetUsage();
 
-    internal Cache Cache { get; } = Cache.CreateLru((ulong)capacityBytes);
+    internal Cache Cache { get; } = Create(capacityBytes);
 
     /// <summary>Frees all blocks that are not in use, and caches no new ones. Otherwise only a finalizer frees them.</summary>
     public void Release()
@@ -19,6 +19,13 @@ public sealed partial class SharedBlockCache(long capacityBytes)
         // glibc keeps freed memory for the threads that have allocated it. Other threads would fill the next cache with new memory.
         if (OperatingSystem.IsLinux() && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out _))
             _ = ReturnFreeMemory(0);
+    }
+
+    private static Cache Create(long capacityBytes)
+    {
+        // Each engine needs a cache, so this is the first use of RocksDB.
+        RocksDbLibrary.Load();
+        return Cache.CreateLru((ulong)capacityBytes);
     }
 
     [LibraryImport("libc", EntryPoint = "malloc_trim")]
