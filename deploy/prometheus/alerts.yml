@@ -212,4 +212,4 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of node {{ $labels.node }} expires soon."
-          action: "`tkv ctl diagnose` says when. Replace its files, then restart the node."
+          action: "`tkv ctl diagnose` says when. Replace its files."

@@ -24,7 +24,7 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
             throw new ConfigurationException(OneSerializationSetup);
         var grpc = GrpcNodeSettings.From(config);
         if (grpc.Common.Tls is { } tls)
-            (config, setups) = (_withTls.WithFallback(config), setups.Append(tls.ForActors()));
+            (config, setups) = (_withTls.WithFallback(config), setups.Concat(tls.ForActors()));
         else if (grpc.Enabled)
             PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
         var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)

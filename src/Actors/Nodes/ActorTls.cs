@@ -1,73 +1,47 @@
-using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using Akka.Actor.Setup;
-using Akka.Event;
 using Akka.Remote.Transport.DotNetty;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>Configures TLS for the actor protocol.</summary>
-public static class ActorTls
+/// <summary>
+/// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the authority that is valid for servers and
+/// for clients; a certificate for clients only, as applications have, isn't enough. The end that opens the connection also checks the
+/// host name. The actor system also needs <see cref="ForAkka"/> and akka.remote.dot-netty.tcp.enable-ssl.
+/// </summary>
+/// <param name="current">Returns the node's certificates, on any thread.</param>
+public sealed class ActorTls(Func<NodeCertificates> current) : Setup
 {
-    private const string ForServers = "1.3.6.1.5.5.7.3.1";
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
-    /// <summary>
-    /// Creates the TLS setup of an actor system. Both ends of a connection need a certificate of the authority that is valid for servers
-    /// and for clients; a certificate for clients only, as applications have, isn't enough. The end that opens the connection also checks
-    /// the host name.
-    /// </summary>
-    /// <param name="intermediates">The certificates of the authorities between the node's certificate and the root. Akka doesn't send them,
-    /// so each node needs its own copy.</param>
-    /// <param name="policy">The policy for certificates of clients.</param>
-    /// <returns>A setup for an actor system with akka.remote.dot-netty.tcp.enable-ssl.</returns>
-    public static Setup SetupOf(X509Certificate2 certificate, X509Certificate2Collection intermediates, X509ChainPolicy policy)
-    {
-        return new DotNettySslSetup(
-            certificate, suppressValidation: false, requireMutualAuthentication: true, validateCertificateHostname: true, IsTrusted);
+    /// <summary>The setup without which Akka has no TLS. It trusts nobody: <see cref="ActorHandshake"/> replaces Akka's.</summary>
+    public DotNettySslSetup ForAkka { get; } = new(
+        current().Own.TargetCertificate, suppressValidation: false, requireMutualAuthentication: true, (_, _, _, _, _) => false);
 
-        bool IsTrusted(X509Certificate2? shown, X509Chain? sent, string peer, SslPolicyErrors errors, ILoggingAdapter log)
-        {
-            var why = shown is null ? "it presented no certificate"
-                : errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch) ? $"its certificate ({shown.Subject}) is for another host"
-                : WhyNotOfNode(shown, sent, intermediates, policy);
-            if (why is not null)
-                log.CertificateRefused(peer, why);
-            return why is null;
-        }
-    }
+    internal NodeCertificates Current => current();
 
-    /// <summary>Returns why other nodes will refuse the certificate of this node, if it shows that itself; else null.</summary>
+    /// <returns>Null if the system doesn't use <c>tikv.tls</c>.</returns>
+    internal static ActorTls? Of(Settings system) => system.Setup.Get<ActorTls>().Value;
+
+    /// <summary>Returns the certificate that the actor protocol shows at present; null if no setup has one.</summary>
+    internal static X509Certificate2? CertificateOf(ActorSystem system) =>
+        Of(system.Settings)?.Current.Own.TargetCertificate ?? system.Settings.Setup.Get<DotNettySslSetup>().Value?.Certificate;
+
+    /// <summary>Returns why the node can't use its files, or why other nodes will refuse its certificate; else null.</summary>
     internal static string? FindOwnProblem(ActorSystem system)
     {
-        if (system.Settings.Setup.Get<DotNettySslSetup>() is not { HasValue: true, Value.Certificate: { } own })
+        if (Of(system.Settings)?.Current.RenewalProblem is { } unusable)
+            return unusable;
+        if (CertificateOf(system) is not { } own)
             return null;
         var host = ((ExtendedActorSystem)system).Provider.DefaultAddress.Host;
         var usages = own.Extensions.OfType<X509EnhancedKeyUsageExtension>().SingleOrDefault()?.EnhancedKeyUsages.Cast<Oid>();
-        var problem = usages is not null && !usages.Select(usage => usage.Value).ToHashSet().IsSupersetOf([ForServers, ForClients])
+        var problem = usages?.Select(usage => usage.Value).ToHashSet().IsSupersetOf([PeerCertificate.ForServers, ForClients]) == false
             ? "is not valid for both servers and clients"
             : host is not null && !own.MatchesHostname(host.Trim('[', ']')) ? $"is not for its host {host}"
             : null;
-        return problem is null
-            ? null : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls, then restart the node";
-    }
-
-    /// <summary>Checks whether the actor protocol accepts a certificate.</summary>
-    /// <param name="sent">The chain that came with the certificate.</param>
-    /// <returns>Why it doesn't; null if it does.</returns>
-    /// <inheritdoc cref="SetupOf" path="/param"/>
-    public static string? WhyNotOfNode(
-        X509Certificate2 shown, X509Chain? sent, X509Certificate2Collection intermediates, X509ChainPolicy policy)
-    {
-        using var chain = new X509Chain { ChainPolicy = policy.Clone() };
-        chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ForServers));
-        chain.ChainPolicy.ExtraStore.AddRange(intermediates);
-        if (sent is not null)
-            chain.ChainPolicy.ExtraStore.AddRange(sent.ChainPolicy.ExtraStore);
-        return chain.Build(shown)
-            ? null
-            : $"its certificate ({shown.Subject}) is not trusted: {string.Join(", ", chain.ChainStatus.Select(status => status.Status))}";
+        return problem is null ? null : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls";
     }
 }

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
-using Akka.Remote.Transport.DotNetty;
 
 namespace TiKvActors.Actors.Nodes;
 
@@ -18,10 +17,9 @@ public static class CertificateExpiry
             CultureInfo.InvariantCulture, $"{(end > now ? "expires" : "has expired")} at {end.UtcDateTime:yyyy-MM-dd HH:mm} UTC");
     }
 
-    /// <summary>Checks the certificate of the actor protocol, which is the one that the node had at its start.</summary>
+    /// <summary>Checks the certificate that the node shows at present.</summary>
     internal static string? OfNode(ActorSystem system) =>
-        system.Settings.Setup.Get<DotNettySslSetup>() is { HasValue: true } tls
-            && Describe(tls.Value.Certificate, TimeProvider.System.GetUtcNow()) is { } expiry
-            ? $"the node's certificate {expiry}. Replace the files of tikv.tls, then restart the node"
+        ActorTls.CertificateOf(system) is { } own && Describe(own, TimeProvider.System.GetUtcNow()) is { } expiry
+            ? $"the node's certificate {expiry}. Replace the files of tikv.tls"
             : null;
 }

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Nodes;
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another thread. So this one
 /// reaches the listening channel by reflection, and checks each connection before the next is accepted. As the only adapter that
-/// gets the transport itself, it also installs <see cref="OutgoingHandshakes"/>.
+/// gets the transport itself, it also installs <see cref="OutgoingHandshakes"/> and <see cref="ActorHandshake"/>.
 /// </summary>
 public sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
@@ -21,7 +21,7 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
     public Transport Create(Transport wrappedTransport, ExtendedActorSystem system)
     {
         var limited = new LimitedTransport(wrappedTransport);
-        OutgoingHandshakes.ContainFailures(wrappedTransport);
+        OutgoingHandshakes.ContainFailures(wrappedTransport, limited.SecureOutgoing);
         return limited;
     }
 
@@ -33,12 +33,16 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
     {
         private readonly Transport _tcp;
         private readonly FieldInfo _serverChannel;
-        private readonly Acceptor _acceptor = new();
+        private readonly Acceptor _acceptor;
+
+        /// <summary>The node that is being connected to. A channel knows only its IP address, but a certificate has its name.</summary>
+        private readonly AsyncLocal<Address> _target = new();
 
         public LimitedTransport(Transport tcp)
         {
             (_tcp, Config, System) = (tcp, tcp.Config, tcp.System);
             _serverChannel = FieldOf(tcp.GetType(), "ServerChannel");
+            _acceptor = new Acceptor(channel => Secure(channel, target: null));
         }
 
         public override string SchemeIdentifier => _tcp.SchemeIdentifier;
@@ -55,15 +59,27 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
 
         public override bool IsResponsibleFor(Address remote) => _tcp.IsResponsibleFor(remote);
 
-        public override Task<AssociationHandle> Associate(Address remoteAddress) => _tcp.Associate(remoteAddress);
+        public override async Task<AssociationHandle> Associate(Address remoteAddress)
+        {
+            _target.Value = remoteAddress;
+            return await _tcp.Associate(remoteAddress).ConfigureAwait(false);
+        }
 
         public override Task<bool> Shutdown() => _tcp.Shutdown();
 
         public override Task<bool> ManagementCommand(object message) => _tcp.ManagementCommand(message);
+
+        public void SecureOutgoing(IChannel channel) => Secure(channel, _target.Value);
+
+        private void Secure(IChannel channel, Address? target)
+        {
+            if (ActorTls.Of(System.Settings) is { } tls)
+                channel.Pipeline.AddLast(new ActorHandshake(tls, target, LiveLog.Of(System, typeof(ActorHandshake))));
+        }
     }
 
     /// <summary>Handles what the listening channel reads: the channels of new connections.</summary>
-    private sealed class Acceptor : ChannelHandlerAdapter
+    private sealed class Acceptor(Action<IChannel> accepted) : ChannelHandlerAdapter
     {
         private readonly FieldInfo _socket = FieldOf(typeof(AbstractSocketChannel), "Socket");
         private int _open;
@@ -79,6 +95,7 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
 
             Interlocked.Increment(ref _open);
             _ = CountUntilClosedAsync((IChannel)message);
+            accepted((IChannel)message);
             context.FireChannelRead(message);
         }
 

@@ -16,15 +16,16 @@ namespace TiKvActors.Actors.Nodes;
 internal static class OutgoingHandshakes
 {
     /// <param name="tcp">Akka.Remote's TCP transport, before its first connection.</param>
+    /// <param name="opening">Gets each new channel, in the asynchronous flow of the call that opens it.</param>
     /// <exception cref="ConfigurationException">This version of Akka.Remote has other fields.</exception>
-    public static void ContainFailures(Transport tcp)
+    public static void ContainFailures(Transport tcp, Action<IChannel> opening)
     {
         if (!tcp.SchemeIdentifier.StartsWith("ssl", StringComparison.Ordinal))
             return;
         var handshake = FieldOf("TcpClientHandler", "_tlsHandshakePromise");
         var threads = FieldOf("DotNettyTransport", "_clientEventLoopGroup");
         var replaced = (IEventLoopGroup)threads.GetValue(tcp)!;
-        threads.SetValue(tcp, new MultithreadEventLoopGroup(group => new GuardingLoop(group, handshake), replaced.Items.Count()));
+        threads.SetValue(tcp, new MultithreadEventLoopGroup(group => new GuardingLoop(group, handshake, opening), replaced.Items.Count()));
         _ = replaced.ShutdownGracefullyAsync();
     }
 
@@ -33,12 +34,14 @@ internal static class OutgoingHandshakes
             ?.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
         ?? throw new ConfigurationException($"TLS doesn't work with this version of Akka.Remote: {type} has no field {name}");
 
-    private sealed class GuardingLoop(IEventLoopGroup group, FieldInfo handshake) : SingleThreadEventLoop(group), IEventLoop
+    private sealed class GuardingLoop(IEventLoopGroup group, FieldInfo handshake, Action<IChannel> opening)
+        : SingleThreadEventLoop(group), IEventLoop
     {
         Task IEventLoopGroup.RegisterAsync(IChannel channel)
         {
             // The transport then adds its TLS handler before the guard, and its other handlers after it.
             channel.Pipeline.AddLast(new Guard(handshake));
+            opening(channel);
             return RegisterAsync(channel);
         }
     }

@@ -2,7 +2,6 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Akka.Actor.Setup;
 using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Grpc.Web;
@@ -17,8 +16,8 @@ internal sealed class TlsFiles
     private readonly Action<string, Exception?> _report;
     private readonly TimeProvider _time;
     private readonly Lock _lock = new();
-    private Contents _contents;
-    private Loaded _loaded;
+    private Contents? _contents;
+    private NodeCertificates _loaded;
     private long _readAt;
 
     /// <param name="report">Called, on any thread, when changed files cannot be used. The former certificates stay in use.</param>
@@ -26,43 +25,35 @@ internal sealed class TlsFiles
     public TlsFiles(TlsSettings settings, Action<string, Exception?> report, TimeProvider time)
     {
         (_settings, _report, _time) = (settings, report, time);
-        (_contents, _loaded) = Read(settings, contents => (contents, Load(contents)));
-        _readAt = _time.GetTimestamp();
-    }
-
-    /// <summary>Reads the files once, for the actor protocol.</summary>
-    /// <exception cref="IOException">The files cannot be used.</exception>
-    public static Setup ReadForActors(TlsSettings settings) => Read(settings, contents => ActorTls.SetupOf(
-        X509Certificate2.CreateFromPem(contents.Certificate, contents.Key), ChainOf(contents),
-        ClientPolicy(contents.ClientAuthority ?? throw new CryptographicException("no authority for client certificates is set"))));
-
-    private static T Read<T>(TlsSettings settings, Func<Contents, T> load)
-    {
         try
         {
-            return load(Read(settings));
+            _contents = Read(settings);
+            _loaded = Load(_contents);
         }
         catch (Exception e) when (IsFileError(e))
         {
             throw new IOException(Describe(settings, e), e);
         }
+
+        _readAt = _time.GetTimestamp();
     }
 
     /// <summary>Returns the options of one handshake. They reflect changes of the files after a second at most.</summary>
     /// <param name="accepted">Gets the client's certificate if it is trusted, and whether the actor protocol would accept it, too.</param>
-    public SslServerAuthenticationOptions ForHandshake(Action<X509Certificate2, bool> accepted)
+    public SslServerAuthenticationOptions ForHandshake(Action<X509Certificate2, PeerCertificate, bool> accepted)
     {
         var loaded = ReloadIfChanged();
         return new SslServerAuthenticationOptions
         {
-            ServerCertificateContext = loaded.Certificate,
+            ServerCertificateContext = loaded.Own,
             ClientCertificateRequired = loaded.ClientPolicy is not null,
             CertificateChainPolicy = loaded.ClientPolicy,
-            RemoteCertificateValidationCallback = loaded.ClientPolicy is not { } policy ? null : (_, shown, sent, errors) =>
+            RemoteCertificateValidationCallback = loaded.ClientPolicy is null ? null : (_, shown, sent, errors) =>
             {
                 if (errors != SslPolicyErrors.None || shown is not X509Certificate2 certificate)
                     return false;
-                accepted(certificate, ActorTls.WhyNotOfNode(certificate, sent, loaded.Chain, policy) is null);
+                var peer = new PeerCertificate(certificate, sent);
+                accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
                 return true;
             },
             // With a resumed session, the client's certificate would not be checked against authorities that have changed.
@@ -71,7 +62,8 @@ internal sealed class TlsFiles
         };
     }
 
-    private Loaded ReloadIfChanged()
+    /// <summary>Returns the certificates in force. The result is the same object until the files change.</summary>
+    public NodeCertificates ReloadIfChanged()
     {
         lock (_lock)
         {
@@ -82,15 +74,18 @@ internal sealed class TlsFiles
             {
                 var contents = Read(_settings);
                 if (contents != _contents)
-                {
-                    // Remember the contents even if they cannot be used, so that the problem is reported only once.
-                    _contents = contents;
                     _loaded = Load(contents);
-                }
+                _contents = contents;
             }
             catch (Exception e) when (IsFileError(e))
             {
-                _report($"{Describe(_settings, e)}; the former certificates stay in use", e);
+                _contents = null;
+                var problem = $"{Describe(_settings, e)}; the former certificates stay in use";
+                if (problem != _loaded.RenewalProblem)
+                {
+                    _loaded = _loaded with { RenewalProblem = problem };
+                    _report(problem, e);
+                }
             }
 
             return _loaded;
@@ -102,11 +97,11 @@ internal sealed class TlsFiles
         File.ReadAllText(settings.KeyFile),
         settings.ClientAuthorityFile is { } file ? File.ReadAllText(file) : null);
 
-    private static Loaded Load(Contents contents)
+    private static NodeCertificates Load(Contents contents)
     {
         var certificate = X509Certificate2.CreateFromPem(contents.Certificate, contents.Key);
         var context = SslStreamCertificateContext.Create(certificate, ChainOf(contents), offline: true);
-        return new Loaded(context, ChainOf(contents), contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
+        return new NodeCertificates(context, contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
     }
 
     private static X509Certificate2Collection ChainOf(Contents contents)
@@ -137,6 +132,4 @@ internal sealed class TlsFiles
         + $"{(settings.ClientAuthorityFile is { } file ? $", authorities {file}" : "")}: {e.Message}";
 
     private sealed record Contents(string Certificate, string Key, string? ClientAuthority);
-
-    private sealed record Loaded(SslStreamCertificateContext Certificate, X509Certificate2Collection Chain, X509ChainPolicy? ClientPolicy);
 }

@@ -1,17 +1,24 @@
 using Akka.Actor.Setup;
 using Akka.Configuration;
+using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Grpc.Web;
 
-/// <summary>The certificate files, in PEM. They are read again after a change; open connections keep the former certificates.</summary>
+/// <summary>The certificate files, in PEM. They are read again after a change.</summary>
 /// <param name="CertificateFile">The server's certificate, followed by those of the intermediate authorities.</param>
 /// <param name="KeyFile">The certificate's private key, not encrypted.</param>
 /// <param name="ClientAuthorityFile">The authorities that may sign clients' certificates. Null: clients need no certificate.</param>
 public sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientAuthorityFile)
 {
-    /// <summary>Returns a setup that makes an actor system use the files for its actor protocol, too.</summary>
+    /// <summary>Returns the setups that make an actor system use the files for its actor protocol, too.</summary>
     /// <exception cref="IOException">The files cannot be used.</exception>
-    public Setup ForActors() => TlsFiles.ReadForActors(this);
+    public IReadOnlyList<Setup> ForActors()
+    {
+        // No log exists yet. The node reports a RenewalProblem among its warnings instead.
+        var files = new TlsFiles(this, report: (_, _) => { }, TimeProvider.System);
+        var tls = new ActorTls(files.ReloadIfChanged);
+        return [tls, tls.ForAkka];
+    }
 
     private static readonly string[] _keys = ["certificate-file", "key-file", "authority-file"];
 

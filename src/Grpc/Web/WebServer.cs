@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Grpc.Guards;
 using TiKvActors.Storage.Resources;
 
@@ -41,10 +42,11 @@ public static class WebServer
             options.Protocols = HttpProtocols.Http1AndHttp2;
             options.UseHttps(new TlsHandshakeCallbackOptions
             {
-                OnConnection = handshake => new(files.ForHandshake((certificate, isOfNode) =>
+                OnConnection = handshake => new(files.ForHandshake((certificate, peer, isOfNode) =>
                 {
                     var caller = Callers.Of(certificate, isOfNode, handshake.Connection.RemoteEndPoint);
                     handshake.Connection.Features.Set(caller);
+                    handshake.Connection.Features.Set(peer);
                     access?.NoteCertificate(caller, certificate);
                 })),
             });
@@ -54,7 +56,9 @@ public static class WebServer
                     IdleResets.Ignore(connection);
                 else
                     ZeroEscapes.Allow(connection);
-                return next(connection);
+                var serving = next(connection);
+                _ = connection.Features.Get<PeerCertificate>()?.CloseWhenUntrustedAsync(files.ReloadIfChanged, connection.Abort, serving);
+                return serving;
             });
         };
     }
