@@ -4,6 +4,7 @@ using Akka.Configuration.Hocon;
 using Akka.Event;
 using Akka.Hosting;
 using Akka.Serialization;
+using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Hosting;
@@ -12,11 +13,22 @@ namespace TiKvActors.Hosting;
 /// <param name="serializers">The setup with the serializers that the application has given so far; null if it has given none.</param>
 internal sealed class ClusterMember(NodePlan plan, SerializationSetup? serializers)
 {
-    private const string Serializers = "akka.actor.serializers";
-
-    /// <summary>Settings that Akka.Hosting's methods for remoting and clustering change, and on which the cluster relies.</summary>
+    /// <summary>The settings and sections that later calls of the builder must not change.</summary>
     private static readonly string[] _fixedSettings =
     [
+        // These keep messages from creating objects of any type.
+        "akka.actor.serializers",
+        "akka.actor.serialization-settings",
+
+        // The node has read these already, so it would show the later values and ignore them.
+        "tikv.access",
+        "tikv.allow-plaintext",
+        "tikv.allowed-hosts",
+        "tikv.data-directory",
+        "tikv.grpc",
+        "tikv.tls",
+
+        // Akka.Hosting's methods for remoting and clustering change these, and the cluster relies on them.
         "akka.remote.dot-netty.tcp.hostname",
         "akka.remote.dot-netty.tcp.port",
         "akka.cluster.roles",
@@ -46,15 +58,15 @@ internal sealed class ClusterMember(NodePlan plan, SerializationSetup? serialize
     /// <exception cref="ConfigurationException">The system can't be a member, for example because of its name.</exception>
     public Task<TikvHost> StartAsync(ActorSystem system)
     {
-        CheckUnchanged(_fixedSettings, plan.Config, system);
+        CheckUnchanged(plan.Config, system);
         if (serializers is not null && !ReferenceEquals(system.Settings.Setup.Get<SerializationSetup>().Value, serializers))
             throw new ConfigurationException(NodePlan.OneSerializationSetup);
         return TikvHost.StartInAsync(system, plan);
     }
 
     /// <summary>
-    /// Checks the serializers in the only code that runs before Akka creates them. If one of Akka's own came back, Akka would only report
-    /// a missing constructor.
+    /// Checks the settings in the only code that runs before Akka creates its serializers and opens its port. If one of Akka's own
+    /// serializers came back, Akka would only report a missing constructor.
     /// </summary>
     /// <returns>The new setup if it also creates serializers of the application; otherwise null.</returns>
     private static SerializationSetup? AddSerializerCheck(AkkaConfigurationBuilder builder, Config config)
@@ -64,16 +76,17 @@ internal sealed class ClusterMember(NodePlan plan, SerializationSetup? serialize
             throw new ConfigurationException(NodePlan.OneSerializationSetup);
         var checking = SerializationSetup.Create(system =>
         {
-            CheckUnchanged(config.GetConfig(Serializers).AsEnumerable().Select(entry => $"{Serializers}.{entry.Key}"), config, system);
+            CheckUnchanged(config, system);
             return own?.CreateSerializers(system) ?? [];
         });
         builder.AddSetup(checking);
         return own is null ? null : checking;
     }
 
-    private static void CheckUnchanged(IEnumerable<string> keys, Config config, ActorSystem system)
+    private static void CheckUnchanged(Config config, ActorSystem system)
     {
-        foreach (var key in keys)
+        var planned = ConfigValues.Of(config);
+        foreach (var key in _fixedSettings.SelectMany(section => planned.Keys.Where(key => IsIn(section, key))))
         {
             var (needed, actual) = (TextOf(config.GetValue(key)), TextOf(system.Settings.Config.GetValue(key)));
             if (actual != needed)
@@ -82,6 +95,8 @@ internal sealed class ClusterMember(NodePlan plan, SerializationSetup? serialize
                         + $"move that call before WithTikvMembership, and set the node's address and roles in {nameof(TikvNodeOptions)}");
         }
     }
+
+    private static bool IsIn(string section, string key) => key == section || key.StartsWith($"{section}.", StringComparison.Ordinal);
 
     private static string? TextOf(HoconValue value) => value.IsArray() ? string.Join(", ", value.GetStringList()) : value.GetString();
 

@@ -17,6 +17,6 @@ public sealed class NodeSerializer : ProtocolSerializer
     {
         SerializerCheck.Run(system);
         if (system.Provider is not LocalActorRefProvider)
-            PortSecurity.CheckActorProtocol(system.Settings.Config);
+            PortSecurity.CheckActorProtocol(system.Settings);
     }
 }

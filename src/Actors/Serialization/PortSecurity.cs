@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Remote.Transport.DotNetty;
+using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Actors.Serialization;
 
@@ -12,6 +13,12 @@ namespace TiKvActors.Actors.Serialization;
 public static class PortSecurity
 {
     private const string ActorProtocol = "akka.remote.dot-netty.tcp";
+    private const string Transports = "akka.remote.enabled-transports";
+    private const string Adapter = "tikv-connection-limit";
+
+    /// <summary>The former name of <see cref="ActorProtocol"/>. Akka prefers the settings under it.</summary>
+    private const string Helios = "akka.remote.helios.tcp";
+
     private const string Remedy = "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), "
         + "or allow this with tikv.allow-plaintext = on";
 
@@ -31,13 +38,21 @@ public static class PortSecurity
 
     /// <summary>Checks the port of the actor protocol. With TLS, both ends of a connection must present a certificate.</summary>
     /// <exception cref="ConfigurationException">Other machines can reach the port, and it doesn't have such TLS.</exception>
-    internal static void CheckActorProtocol(Config system)
+    internal static void CheckActorProtocol(Settings system)
     {
-        var tcp = system.GetConfig(ActorProtocol);
+        var config = system.Config;
+        if (config.HasPath(Helios))
+            throw new ConfigurationException($"{Helios} would override the node's settings: move its settings to {ActorProtocol}");
+        if (ActorTls.Of(system) is { } tls)
+            CheckInForce(system, tls);
+        if (config.GetBoolean("tikv.allow-plaintext", false))
+            return;
+        if (HasOtherTransport(config))
+            throw new ConfigurationException($"{Transports} may list only {ActorProtocol}, unless tikv.allow-plaintext is on");
         const string what = "the actor protocol's port";
-        if (!tcp.GetBoolean("enable-ssl", false))
-            CheckPlaintext(system, tcp.GetString("hostname", ""), what);
-        else if (!system.GetBoolean("tikv.allow-plaintext", false) && !RequiresCertificates(tcp))
+        if (!config.GetBoolean($"{ActorProtocol}.enable-ssl", false))
+            CheckPlaintext(config, config.GetString($"{ActorProtocol}.hostname", ""), what);
+        else if (!RequiresCertificates(system))
             throw new ConfigurationException($"{what} would accept connections without a valid certificate. {Remedy}");
     }
 
@@ -47,11 +62,8 @@ public static class PortSecurity
     internal static void CheckNoStrangers(Settings system, string what)
     {
         var tcp = system.Config.GetConfig(ActorProtocol);
-        var setup = system.Setup.Get<DotNettySslSetup>();
-        var hasMutualTls = tcp.GetBoolean("enable-ssl", false) && RequiresCertificates(tcp)
-            && (!setup.HasValue || setup.Value is { SuppressValidation: false, RequireMutualAuthentication: true });
-        if (system.Config.GetStringList("akka.remote.enabled-transports").Any(transport => transport != ActorProtocol)
-            || !(hasMutualTls || IsLoopback(tcp.GetString("hostname", ""))))
+        var hasMutualTls = tcp.GetBoolean("enable-ssl", false) && RequiresCertificates(system);
+        if (HasOtherTransport(system.Config) || !(hasMutualTls || IsLoopback(tcp.GetString("hostname", ""))))
         {
             throw new ConfigurationException(
                 $"{what} needs the actor protocol's port ({ActorProtocol}) on loopback or under mutual TLS, even with "
@@ -60,8 +72,32 @@ public static class PortSecurity
         }
     }
 
-    private static bool RequiresCertificates(Config tcp) =>
-        !tcp.GetBoolean("ssl.suppress-validation", false) && tcp.GetBoolean("ssl.require-mutual-authentication", true);
+    /// <summary>Checks that no other setting or setup takes the place of <c>tikv.tls</c>.</summary>
+    private static void CheckInForce(Settings system, ActorTls tls)
+    {
+        var tcp = system.Config.GetConfig(ActorProtocol);
+        if (!ReferenceEquals(system.Setup.Get<DotNettySslSetup>().Value, tls.ForAkka))
+        {
+            throw new ConfigurationException(
+                $"another {nameof(DotNettySslSetup)} replaces tikv.tls: remove it, or the certificate in the options of WithRemoting");
+        }
+
+        if (!tcp.GetBoolean("enable-ssl", false))
+            throw new ConfigurationException($"{ActorProtocol}.enable-ssl is off although tikv.tls is set: remove that setting");
+        if (!tcp.GetStringList("applied-adapters", []).Contains(Adapter))
+            throw new ConfigurationException($"tikv.tls needs {Adapter} as the first of {ActorProtocol}.applied-adapters");
+    }
+
+    private static bool HasOtherTransport(Config system) => system.GetStringList(Transports, []).Any(name => name != ActorProtocol);
+
+    private static bool RequiresCertificates(Settings system)
+    {
+        // With a setup, Akka ignores the settings under ssl.
+        if (system.Setup.Get<DotNettySslSetup>().Value is { } setup)
+            return setup is { SuppressValidation: false, RequireMutualAuthentication: true };
+        var tcp = system.Config.GetConfig(ActorProtocol);
+        return !tcp.GetBoolean("ssl.suppress-validation", false) && tcp.GetBoolean("ssl.require-mutual-authentication", true);
+    }
 
     /// <returns>Also true if a host name has no address, because then nothing can listen there.</returns>
     private static bool IsLoopback(string host)

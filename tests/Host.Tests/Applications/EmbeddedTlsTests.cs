@@ -2,6 +2,7 @@ using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using Akka.Cluster.Sharding;
 using Akka.Hosting;
+using Akka.Remote.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Actors.Serialization;
@@ -85,6 +86,39 @@ public sealed class EmbeddedTlsTests : IDisposable
         Assert.Equal("pear", await system.GetTikv().Client.Raw.GetStringAsync("ada"));
         await second.StopAsync();
         await first.StopAsync();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public Task Later_certificate_for_remoting_is_refused(bool suppressesValidation) => RefusedAsync(
+        "replaces tikv.tls",
+        akka => akka.WithRemoting(new RemoteOptions
+        {
+            EnableSsl = true,
+            Ssl = { X509Certificate = _authority.Certificate("other", ["127.0.0.1"]), SuppressValidation = suppressesValidation },
+        }));
+
+    [Theory]
+    [InlineData("akka.remote.dot-netty.tcp.enable-ssl", "off")]
+    [InlineData("akka.remote.dot-netty.tcp.applied-adapters", "[trttl]")]
+    [InlineData("akka.remote.helios.tcp", "{ enable-ssl = off }")]
+    [InlineData("akka.remote.enabled-transports", "[akka.remote.dot-netty.tcp, other], other.hostname = localhost")]
+    [InlineData("akka.actor.serialization-settings.akka-misc.manifests", "[\"*\"]")]
+    [InlineData("tikv.tls.authority-file", "other.pem")]
+    [InlineData("tikv.grpc.host", "localhost")]
+    public Task Later_setting_that_bypasses_the_checked_ones_is_refused(string name, string value) =>
+        RefusedAsync(name, akka => akka.AddHocon($"{name} = {value}", HoconAddMode.Prepend));
+
+    private async Task RefusedAsync(string named, Action<AkkaConfigurationBuilder> later)
+    {
+        using var host = _application.Build(services => services.AddAkka("tikv", akka => later(akka.WithTikvMembership(node =>
+        {
+            _application.Place(node);
+            node.Settings = TlsOfNode("node", "127.0.0.1");
+        }))));
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => host.StartAsync());
+        Assert.Contains(named, refusal.GetBaseException().Message, StringComparison.Ordinal);
     }
 
     private string TlsOfNode(string name, string host)
