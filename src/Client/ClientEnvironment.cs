@@ -90,6 +90,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";
         return problem switch
         {
+            Problem.Tls => new ConnectionFailedException(message),
             // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable PD.
             _ when problem == Problem.NoLeader || replicas.LacksQuorum => new RegionUnavailableException(
                 $"{operation} did not finish within {limit} ({tries}): {replicas}. "

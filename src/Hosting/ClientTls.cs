@@ -1,4 +1,3 @@
-using System.Net.Security;
 using TiKvActors.Client;
 using TiKvActors.Client.Transport;
 using TiKvActors.Grpc.Web;
@@ -20,8 +19,11 @@ internal static class ClientTls
         KeyFile = server.KeyFile,
     };
 
-    /// <summary>Reads a client's files, for a connection that is not a client's.</summary>
+    /// <summary>Returns an HTTP handler's callback that opens connections with the current contents of a client's files.</summary>
     /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
-    public static SslClientAuthenticationOptions ForHttp(this TikvTlsOptions client) =>
-        new GrpcConnector(new TikvClientOptions { Tls = client }).NewTlsOptions();
+    public static Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> ForHttp(this TikvTlsOptions client)
+    {
+        var connector = new GrpcConnector(new TikvClientOptions { Tls = client });
+        return (context, cancellation) => connector.ConnectAsync(context, _ => { }, cancellation);
+    }
 }

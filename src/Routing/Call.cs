@@ -95,6 +95,9 @@ internal sealed class Call
     /// <summary>True if the last attempt failed because of another transaction's lock.</summary>
     public bool FailedOnLock => _shared.Last.Problem == Problem.Locked;
 
+    /// <summary>True if the last attempt failed because of a certificate.</summary>
+    public bool FailedOnTls => _shared.Last.Problem == Problem.Tls;
+
     /// <summary>
     /// True if the last attempt failed because a store refused more work, or because its answer would have been too large.
     /// </summary>
@@ -204,4 +207,5 @@ internal enum Problem
     NoPd,
     NotBootstrapped,
     Locked,
+    Tls,
 }

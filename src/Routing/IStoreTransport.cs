@@ -60,6 +60,9 @@ internal class StoreUnreachableException(string address, string reason, bool isB
     /// <summary>True if too many requests are already waiting for the store. This says nothing about the network.</summary>
     public bool IsBusy { get; } = isBusy;
 
+    /// <summary>True if one side does not accept the other's certificate. The store may well be running.</summary>
+    public bool IsTlsFailure { get; init; }
+
     /// <summary>The message without the address.</summary>
     public string Reason { get; } = reason;
 }

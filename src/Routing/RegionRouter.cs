@@ -168,7 +168,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 // The request was still in this client's queue. That says nothing about the store; requests that were sent show whether
                 // it answers.
                 text = $"the request could not be sent to store {peer.StoreId} at {address} within {timeout.TotalSeconds:0.###} s";
-                call.Failed(Problem.ServerIsBusy, $"{text}: too many requests are waiting for that store");
+                if (!isCutShort || !call.FailedOnTls)
+                    call.Failed(Problem.ServerIsBusy, $"{text}: too many requests are waiting for that store");
                 await call.PauseAsync(BackoffKind.ServerIsBusy).ConfigureAwait(false);
                 return;
 
@@ -187,13 +188,14 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 break;
         }
 
+        var isTlsFailure = why is StoreUnreachableException { IsTlsFailure: true };
         if (isCutShort)
             call.ReplicaAnswers.RecordUnfinishedAttempt(region.Region, peer.StoreId, text);
         else
-            call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: false, text);
+            call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: isTlsFailure, text);
         // A store does not answer while a request waits for a lock there. In that case, keep the lock as the reason of the failure.
-        if (!isCutShort || !call.FailedOnLock)
-            call.Failed(Problem.NoLeader, text);
+        if (!isCutShort || !(call.FailedOnLock || call.FailedOnTls))
+            call.Failed(isTlsFailure ? Problem.Tls : Problem.NoLeader, text);
         _stores.MarkSilent(peer.StoreId);
         _stores.RefreshInBackground();
         NoteFailure(region);

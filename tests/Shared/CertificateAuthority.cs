@@ -36,7 +36,7 @@ internal sealed class CertificateAuthority
     /// <param name="firstDay">The first day of its validity, in days from now.</param>
     /// <param name="lastDay">The last day of its validity, in days from now.</param>
     public X509Certificate2 Certificate(
-        string name, IEnumerable<string> hosts, int firstDay = -1, int lastDay = 1, bool onlyForServers = false)
+        string name, IEnumerable<string> hosts, int firstDay = -1, double lastDay = 1, bool onlyForServers = false)
     {
         using var key = NewKey();
         var request = RequestOf(name, key, isAuthority: false);
@@ -57,7 +57,7 @@ internal sealed class CertificateAuthority
         return Sign(request, key, firstDay, lastDay);
     }
 
-    private X509Certificate2 Sign(CertificateRequest request, ECDsa key, int firstDay, int lastDay)
+    private X509Certificate2 Sign(CertificateRequest request, ECDsa key, int firstDay, double lastDay)
     {
         var (begin, end) = (DateTimeOffset.UtcNow.AddDays(firstDay), DateTimeOffset.UtcNow.AddDays(lastDay));
         using var signed = request.Create(_certificate, begin, end, RandomNumberGenerator.GetBytes(8));

@@ -70,13 +70,14 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     public async Task<GetClusterIdentityResponse> ConnectAsync(Call call)
     {
         var problems = new List<string>();
+        var isTlsFailure = false;
         for (var refusedRounds = 0; ;)
         {
             var refused = 0;
             foreach (var endpoint in endpoints)
             {
                 if (call.Remaining == TimeSpan.Zero)
-                    throw NoEndpointAnswered(problems);
+                    throw NoEndpointAnswered(problems, isTlsFailure);
                 var address = endpoint.ToString();
                 var answer = await TryAsync<GetClusterIdentityResponse>(
                     call, address, new GetClusterIdentityRequest(), environment.Options.PdAttemptTimeout)
@@ -105,12 +106,13 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                         + $"use the node's PD port (usually {Endpoint.DefaultPort})",
                     _ => answer.Problem,
                 });
+                isTlsFailure |= answer.IsTlsFailure;
                 refused += answer.IsRefused ? 1 : 0;
             }
 
             refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
             if (refusedRounds == MaxRefusedRounds)
-                throw NoEndpointAnswered(problems);
+                throw NoEndpointAnswered(problems, isTlsFailure);
             await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
         }
     }
@@ -148,7 +150,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 case null when answer.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
                     throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
                 case null:
-                    call.Failed(Problem.NoPd, $"PD does not answer: {answer.Problem}");
+                    if (!answer.IsCutShort || !call.FailedOnTls)
+                        call.Failed(answer.IsTlsFailure ? Problem.Tls : Problem.NoPd, $"PD does not answer: {answer.Problem}");
                     if (isChange)
                         call.MarkUndeterminedUnlessRead();
                     await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null).ConfigureAwait(false);
@@ -273,7 +276,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
         catch (OperationCanceledException)
         {
-            return new(null, $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s");
+            return new(null, $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s", IsCutShort: attempt.Timeout < timeout);
         }
         catch (NodeUnreachableException e) when (e.Status == StatusCode.PermissionDenied)
         {
@@ -281,17 +284,23 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
         catch (NodeUnreachableException e)
         {
-            return new(null, e.Message, e.Status, IsRefused: e.Status is null, WasCutOff: e is { Status: null, WasConnected: true });
+            return new(null, e.Message, e.Status, IsRefused: e.Status is null, WasCutOff: e is { Status: null, WasConnected: true })
+            {
+                IsTlsFailure = e.IsTlsFailure,
+            };
         }
     }
 
-    private ConnectionFailedException NoEndpointAnswered(List<string> problems) => new(
-        $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())}): is PD running there?");
+    private ConnectionFailedException NoEndpointAnswered(List<string> problems, bool isTlsFailure) => new(
+        $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
+            + (isTlsFailure ? "" : ": is PD running there?"));
 
     /// <param name="Status">The gRPC status with which the server refused the call.</param>
     /// <param name="IsRefused">True if there is no connection.</param>
     /// <param name="WasCutOff">True if the connection had been established before it was lost.</param>
+    /// <param name="IsCutShort">True if the attempt ended early, because the time of the whole call was over.</param>
     private readonly record struct Answer<TResponse>(
-        TResponse? Response, string? Problem, StatusCode? Status = null, bool IsRefused = false, bool WasCutOff = false)
+        TResponse? Response, string? Problem, StatusCode? Status = null, bool IsRefused = false, bool WasCutOff = false,
+        bool IsTlsFailure = false, bool IsCutShort = false)
         where TResponse : class;
 }

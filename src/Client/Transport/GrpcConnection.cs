@@ -1,3 +1,4 @@
+using System.Security.Authentication;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -11,11 +12,11 @@ internal sealed class GrpcConnection : IDisposable
     private readonly string _address;
     private readonly GrpcChannel _channel;
     private volatile string? _closedBecause;
-    private volatile bool _isConnected;
+    private volatile Stream? _stream;
 
     public GrpcConnection(GrpcConnector connector, string address)
     {
-        (_address, _channel) = (address, connector.Open(address, connected => _isConnected = connected));
+        (_address, _channel) = (address, connector.Open(address, stream => _stream = stream));
         Invoker = _channel.CreateCallInvoker();
     }
 
@@ -69,11 +70,16 @@ internal sealed class GrpcConnection : IDisposable
     }
 
     /// <summary>Returns the exception for a call or stream that failed on this connection.</summary>
-    public NodeUnreachableException Unreachable(Exception failure) => new(_address, _closedBecause ?? Describe(failure))
+    public NodeUnreachableException Unreachable(Exception failure)
     {
-        Status = failure is RpcException e && IsAnswer(e) ? e.StatusCode : null,
-        WasConnected = _isConnected,
-    };
+        var tlsProblem = _closedBecause is null ? FindTlsProblem(failure) : null;
+        return new(_address, _closedBecause ?? tlsProblem ?? Describe(failure))
+        {
+            Status = failure is RpcException e && IsAnswer(e) ? e.StatusCode : null,
+            WasConnected = _stream is not null,
+            IsTlsFailure = tlsProblem is not null,
+        };
+    }
 
     /// <summary>Closes the connection, which ends all its calls.</summary>
     /// <param name="reason">The reason that the exceptions of these calls give.</param>
@@ -88,6 +94,19 @@ internal sealed class GrpcConnection : IDisposable
     /// <summary>Returns whether the status comes from the server, and not from the gRPC library because the connection was lost.</summary>
     private static bool IsAnswer(RpcException e) =>
         e.Status.DebugException is null && e.StatusCode is not (StatusCode.Cancelled or StatusCode.DeadlineExceeded);
+
+    private string? FindTlsProblem(Exception failure)
+    {
+        for (var cause = (failure as RpcException)?.Status.DebugException ?? failure; cause is not null; cause = cause.InnerException)
+        {
+            if (cause is AuthenticationException)
+                return $"TLS failed: {cause.GetBaseException().Message}";
+        }
+
+        return _stream is TlsStream { HasReceived: false }
+            ? "the server closed the connection right after the TLS handshake, so it probably does not accept the client's certificate"
+            : null;
+    }
 
     private static string Describe(Exception failure)
     {

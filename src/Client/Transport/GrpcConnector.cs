@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Cryptography.X509Certificates;
 using Grpc.Net.Client;
 
 namespace TiKvActors.Client.Transport;
@@ -22,24 +21,20 @@ internal sealed class GrpcConnector : IDisposable
     private static readonly TimeSpan _keepAliveTimeout = TimeSpan.FromSeconds(3);
 
     private readonly TikvClientOptions _options;
-    private readonly X509Certificate2Collection? _authorities;
-    private readonly SslStreamCertificateContext? _certificate;
+    private readonly ClientCertificates? _certificates;
 
     /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
     public GrpcConnector(TikvClientOptions options)
     {
         _options = options;
-        if (options.Tls is not { } tls)
-            return;
-        _authorities = tls.LoadAuthorities();
-        _certificate = tls.LoadCertificate();
+        _certificates = options.Tls is { } tls ? new ClientCertificates(tls) : null;
     }
 
     private bool UsesTls => _options.Tls is not null;
 
     /// <param name="address">HOST:PORT. Nothing is sent before the first call.</param>
-    /// <param name="connected">Called with false before each attempt to open a TCP connection, and with true once it is open.</param>
-    public GrpcChannel Open(string address, Action<bool> connected) => GrpcChannel.ForAddress(
+    /// <param name="connected">Gets null before each attempt to connect, then the TCP connection, and then the TLS connection.</param>
+    public GrpcChannel Open(string address, Action<Stream?> connected) => GrpcChannel.ForAddress(
         $"{(UsesTls ? "https" : "http")}://{_options.TranslateAddress?.Invoke(address) ?? address}",
         new GrpcChannelOptions
         {
@@ -49,55 +44,38 @@ internal sealed class GrpcConnector : IDisposable
             MaxSendMessageSize = null,
         });
 
-    public void Dispose()
+    public void Dispose() => _certificates?.Dispose();
+
+    /// <summary>Opens a connection for an HTTP handler. The handler's own TLS would keep its first certificates for ever.</summary>
+    /// <inheritdoc cref="Open" path="/param[@name='connected']"/>
+    public async ValueTask<Stream> ConnectAsync(
+        SocketsHttpConnectionContext context, Action<Stream?> connected, CancellationToken cancellation)
     {
-        _certificate?.TargetCertificate.Dispose();
-        foreach (var authority in _authorities ?? [])
-            authority.Dispose();
+        connected(null);
+        var tls = _certificates?.ForHandshake();
+        var stream = await ConnectAsync(context.DnsEndPoint, cancellation).ConfigureAwait(false);
+        connected(stream);
+        if (tls is null)
+            return stream;
+        tls.TargetHost = context.DnsEndPoint.Host.Trim('[', ']');
+        if (context.InitialRequestMessage.Version == HttpVersion.Version20)
+            tls.ApplicationProtocols = [SslApplicationProtocol.Http2];
+        stream = await TlsStream.OpenAsync(stream, tls, cancellation).ConfigureAwait(false);
+        connected(stream);
+        return stream;
     }
 
-    private SocketsHttpHandler NewHandler(Action<bool> connected)
+    private SocketsHttpHandler NewHandler(Action<Stream?> connected) => new()
     {
-        var handler = new SocketsHttpHandler
-        {
-            UseProxy = false,
-            ActivityHeadersPropagator = null,
-            ConnectCallback = async (context, cancellation) =>
-            {
-                connected(false);
-                var stream = await ConnectAsync(context.DnsEndPoint, cancellation).ConfigureAwait(false);
-                connected(true);
-                return stream;
-            },
-            InitialHttp2StreamWindowSize = StreamWindowBytes,
-            KeepAlivePingDelay = _keepAliveDelay,
-            KeepAlivePingTimeout = _keepAliveTimeout,
-            KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
-            PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
-        };
-        if (UsesTls)
-            handler.SslOptions = NewTlsOptions();
-        return handler;
-    }
-
-    /// <summary>Returns the TLS settings of a connection. They are valid until this connector is disposed of.</summary>
-    public SslClientAuthenticationOptions NewTlsOptions()
-    {
-        var options = new SslClientAuthenticationOptions();
-        if (_authorities is not null)
-        {
-            options.CertificateChainPolicy = new X509ChainPolicy
-            {
-                TrustMode = X509ChainTrustMode.CustomRootTrust,
-                RevocationMode = X509RevocationMode.NoCheck,
-            };
-            options.CertificateChainPolicy.CustomTrustStore.AddRange(_authorities);
-        }
-
-        if (_certificate is not null)
-            options.ClientCertificateContext = _certificate;
-        return options;
-    }
+        UseProxy = false,
+        ActivityHeadersPropagator = null,
+        ConnectCallback = (context, cancellation) => ConnectAsync(context, connected, cancellation),
+        InitialHttp2StreamWindowSize = StreamWindowBytes,
+        KeepAlivePingDelay = _keepAliveDelay,
+        KeepAlivePingTimeout = _keepAliveTimeout,
+        KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
+        PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
+    };
 
     private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
     {

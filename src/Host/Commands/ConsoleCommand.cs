@@ -69,7 +69,7 @@ internal static class ConsoleCommand
         UseCookies = false,
         AllowAutoRedirect = false,
         ConnectTimeout = _connectTimeout,
-        SslOptions = tls?.ForHttp(),
+        ConnectCallback = tls?.ForHttp(),
     };
 
     /// <summary>Checks the address and the certificates now, because a browser would not say what is wrong.</summary>

@@ -110,7 +110,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
 
     private Uri UrlOf(int port) => new($"https://127.0.0.1:{port + Playground.PortOffset}");
 
-    private SocketsHttpHandler Handler(string user) => new() { SslOptions = TlsOf(user).ForHttp(), UseProxy = false };
+    private SocketsHttpHandler Handler(string user) => new() { ConnectCallback = TlsOf(user).ForHttp(), UseProxy = false };
 
     private T Keep<T>(T connection) where T : IDisposable
     {

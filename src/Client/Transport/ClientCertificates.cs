@@ -1,0 +1,105 @@
+using System.Globalization;
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+
+namespace TiKvActors.Client.Transport;
+
+/// <summary>Reads a client's certificates from files that may be replaced while it runs. Thread-safe.</summary>
+internal sealed class ClientCertificates : IDisposable
+{
+    private readonly TikvTlsOptions _files;
+    private readonly Lock _gate = new();
+    private string? _authorityText;
+    private (string Certificate, string Key) _ownTexts;
+    private X509ChainPolicy? _policy;
+    private SslStreamCertificateContext? _own;
+
+    /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
+    public ClientCertificates(TikvTlsOptions files)
+    {
+        if (files.AuthorityFile is "")
+            throw new InvalidRequestException("AuthorityFile is empty: name a file, or leave it out to trust the machine's authorities");
+        if (files.CertificateFile is null != files.KeyFile is null)
+            throw new InvalidRequestException("a client certificate needs two files: the certificate and its private key");
+        _files = files with { };
+        if (Reload() is { } problem)
+            throw new InvalidRequestException(problem);
+    }
+
+    /// <summary>Returns the options of one handshake. While the files can't be used, as during a renewal, the former ones apply.</summary>
+    /// <exception cref="AuthenticationException">The client's certificate has expired. A server would not say why it refuses.</exception>
+    public SslClientAuthenticationOptions ForHandshake()
+    {
+        lock (_gate)
+        {
+            var problem = Reload();
+            var end = _own?.TargetCertificate.NotAfter.ToUniversalTime();
+            if (end < DateTime.UtcNow)
+            {
+                throw new AuthenticationException(string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"the client's certificate {_files.CertificateFile} expired at {end:u}; {problem ?? "renew it"}"));
+            }
+
+            return new SslClientAuthenticationOptions { CertificateChainPolicy = _policy, ClientCertificateContext = _own };
+        }
+    }
+
+    /// <summary>Frees the private key. Former ones are left to the garbage collector, because a handshake may still use them.</summary>
+    public void Dispose() => _own?.TargetCertificate.Dispose();
+
+    /// <returns>Why a file cannot be used; null if all can.</returns>
+    private string? Reload()
+    {
+        var ofAuthorities = TryLoad(_files.AuthorityFile, LoadAuthorities);
+        var ofOwn = TryLoad($"{_files.CertificateFile} with {_files.KeyFile}", LoadOwn);
+        return ofAuthorities ?? ofOwn;
+    }
+
+    private void LoadAuthorities()
+    {
+        if (_files.AuthorityFile is null)
+            return;
+        var text = File.ReadAllText(_files.AuthorityFile);
+        if (text == _authorityText)
+            return;
+        var policy = new X509ChainPolicy { TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck };
+        policy.CustomTrustStore.ImportFromPem(text);
+        if (policy.CustomTrustStore.Count == 0)
+            throw new CryptographicException("it contains no certificate in PEM format");
+        _policy = policy;
+        _authorityText = text;
+    }
+
+    private void LoadOwn()
+    {
+        if (_files.CertificateFile is null)
+            return;
+        var texts = (Certificate: File.ReadAllText(_files.CertificateFile), Key: File.ReadAllText(_files.KeyFile!));
+        if (texts == _ownTexts)
+            return;
+        using var loaded = X509Certificate2.CreateFromPem(texts.Certificate, texts.Key);
+        // Windows cannot use a key that is in memory only.
+        var own = X509CertificateLoader.LoadPkcs12(loaded.Export(X509ContentType.Pfx), null);
+        // A server may know only the root, so the client sends the intermediate certificates in its file.
+        var chain = new X509Certificate2Collection();
+        chain.ImportFromPem(texts.Certificate);
+        _own = SslStreamCertificateContext.Create(own, chain, offline: true);
+        _ownTexts = texts;
+    }
+
+    private static string? TryLoad(string? what, Action load)
+    {
+        try
+        {
+            load();
+            return null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        {
+            return $"{what} cannot be used for TLS: {e.Message}";
+        }
+    }
+}
