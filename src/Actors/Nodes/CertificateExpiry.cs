@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
+using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Actors.Nodes;
 

@@ -7,6 +7,7 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Metrics;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Actors.Tls;
 using TiKvActors.Monitoring.History;
 using TiKvActors.Monitoring.Requests;
 using TiKvActors.Persistence.RocksDb;

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Remote.Transport.DotNetty;
-using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Actors.Serialization;
 

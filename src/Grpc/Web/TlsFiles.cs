@@ -2,7 +2,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Grpc.Web;
 

@@ -1,6 +1,6 @@
 using Akka.Actor.Setup;
 using Akka.Configuration;
-using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Grpc.Web;
 

@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Tls;
 using TiKvActors.Grpc.Guards;
 using TiKvActors.Storage.Resources;
 

@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 
-namespace TiKvActors.Actors.Nodes;
+namespace TiKvActors.Actors.Tls;
 
 /// <summary>What the files of <c>tikv.tls</c> contained at one moment.</summary>
 /// <param name="Own">The node's certificate and the intermediate ones, which it sends in a handshake.</param>

@@ -4,7 +4,7 @@ using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Remote.Transport.DotNetty;
 
-namespace TiKvActors.Actors.Nodes;
+namespace TiKvActors.Actors.Tls;
 
 /// <summary>
 /// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the authority that is valid for servers and
@@ -16,8 +16,8 @@ public sealed class ActorTls(Func<NodeCertificates> current) : Setup
 {
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
-    /// <summary>The setup without which Akka has no TLS. It trusts nobody: <see cref="ActorHandshake"/> replaces Akka's.</summary>
-    public DotNettySslSetup ForAkka { get; } = new(
+    /// <summary>The setup without which Akka has no TLS. It trusts nobody: <see cref="Nodes.ActorHandshake"/> replaces Akka's.</summary>
+    public Setup ForAkka { get; } = new DotNettySslSetup(
         current().Own.TargetCertificate, suppressValidation: false, requireMutualAuthentication: true, (_, _, _, _, _) => false);
 
     internal NodeCertificates Current => current();

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace TiKvActors.Actors.Nodes;
+namespace TiKvActors.Actors.Tls;
 
 /// <summary>The certificate that the other end of a connection has shown, with the chain that came with it. Immutable.</summary>
 public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
