@@ -75,7 +75,7 @@ public sealed class JournalCopy
             var deletedTo = oldest is [var first] ? first.SequenceNr - 1 : highest;
             var copied = await _target.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false);
             if (copied > highest || !await IsUntouchedAsync(id, deletedTo, copied, cancellationToken).ConfigureAwait(false))
-                throw new InvalidOperationException("the target has changes that are not from the source: copy to a new KeyPrefix");
+                throw new InvalidOperationException("the target lacks events, or has changes not from the source: copy to a new KeyPrefix");
             await _target.Events.DeleteAsync(id, Math.Min(deletedTo, copied), cancellationToken).ConfigureAwait(false);
             var events = await CopyEventsAsync(id, copied, highest, cancellationToken).ConfigureAwait(false);
             return (events, await CopySnapshotAsync(id, cancellationToken).ConfigureAwait(false));
@@ -86,12 +86,31 @@ public sealed class JournalCopy
         }
     }
 
-    /// <summary>Returns false if an actor has written the entity in the target, or has deleted events that the source has.</summary>
+    /// <summary>Checks what earlier runs have copied: no actor has written, nothing is lost, and the last event is equal.</summary>
     private async Task<bool> IsUntouchedAsync(string id, long deletedTo, long copied, CancellationToken cancellationToken)
     {
-        Pointer[] ends = [new() { PersistenceId = id, SequenceNr = deletedTo + 1 }, new() { PersistenceId = id, SequenceNr = copied }];
-        var rows = await _target.Events.ReadAsync(ends, cancellationToken).ConfigureAwait(false);
-        return (deletedTo >= copied || rows[0] is not null) && rows.All(row => row is null or { Writer: Writer });
+        var next = deletedTo + 1;
+        EventRow? last = null;
+        await foreach (var batch in _target.ReadEventsAsync(id, Math.Min(next, copied), copied, cancellationToken).ConfigureAwait(false))
+        {
+            foreach (var (number, row) in batch)
+            {
+                if (row.Writer != Writer || await SourceHasAsync(next, number - 1).ConfigureAwait(false))
+                    return false;
+                next = number + 1;
+                last = row;
+            }
+        }
+
+        if (await SourceHasAsync(next, copied).ConfigureAwait(false))
+            return false;
+        if (last is null || await ReadAsync(id, next - 1, next - 1, cancellationToken).ConfigureAwait(false) is not [var original])
+            return true;
+        // Either may differ for the same event: not all sources have timestamps, and not all serializers repeat their bytes.
+        return original.Row.Timestamp == last.Timestamp || original.Row.Payload.Equals(last.Payload);
+
+        async Task<bool> SourceHasAsync(long from, long to) =>
+            from <= to && (await ReplayAsync(id, from, to, 1, cancellationToken).ConfigureAwait(false)).Events.Count > 0;
     }
 
     /// <returns>The number of events.</returns>

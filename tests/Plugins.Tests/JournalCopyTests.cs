@@ -2,6 +2,7 @@ using Akka.Persistence.Hosting;
 using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
 using Akka.Streams.Dsl;
+using TiKvActors.Client;
 using TiKvActors.Persistence;
 
 namespace TiKvActors.Plugins.Tests;
@@ -10,6 +11,7 @@ namespace TiKvActors.Plugins.Tests;
 public sealed class JournalCopyTests(SharedCluster shared)
 {
     private readonly TikvPersistenceOptions _old = shared.NewJournal() with { Identifier = "old", IsDefaultPlugin = false };
+    private readonly TikvPersistenceOptions _new = shared.NewJournal();
 
     [Fact]
     public async Task Copy_keeps_numbers_tags_and_snapshots_and_a_second_run_adds_what_is_new()
@@ -53,6 +55,36 @@ public sealed class JournalCopyTests(SharedCluster shared)
             journal.AddEventAdapter<QueryTests.Splitter>("split", [typeof(string)]);
     }
 
+    [Theory]
+    [InlineData("second")]
+    [InlineData("third")]
+    public async Task Second_run_refuses_a_target_that_has_lost_an_event(string lost)
+    {
+        await using var app = await StartAsync();
+        await app.Entity("long", "old").PersistAsync("first", "second", "third");
+        await CopyAsync(app);
+        await shared.Cluster.Client.Transactions.RunAsync(async transaction =>
+        {
+            var row = await transaction.ScanPrefixAsync(_new.KeyPrefix!).SingleAsync(pair => pair.ValueString.Contains(lost));
+            await transaction.DeleteAsync(row.Key);
+        });
+
+        Assert.Contains("new KeyPrefix", (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app))).Message);
+    }
+
+    [Fact]
+    public async Task Second_run_refuses_a_source_with_another_history()
+    {
+        await using var app = await StartAsync();
+        await app.Entity("long", "old").PersistAsync("first");
+        await CopyAsync(app);
+        await using var other = await Application.StartAsync(
+            akka => akka.WithTikvPersistence(_new).WithTikvPersistence(_old with { KeyPrefix = shared.NewJournal().KeyPrefix }));
+        await other.Entity("long", "old").PersistAsync("other", "second");
+
+        Assert.Contains("new KeyPrefix", (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(other))).Message);
+    }
+
     private static TikvReadJournal Source(Application app) =>
         app.System.ReadJournalFor<TikvReadJournal>("akka.persistence.query.journal.old");
 
@@ -69,5 +101,5 @@ public sealed class JournalCopyTests(SharedCluster shared)
 
     private Task<Application> StartAsync(
         Action<AkkaPersistenceJournalBuilder>? old = null, Action<AkkaPersistenceJournalBuilder>? target = null) =>
-        Application.StartAsync(akka => akka.WithTikvPersistence(shared.NewJournal(), target).WithTikvPersistence(_old, old));
+        Application.StartAsync(akka => akka.WithTikvPersistence(_new, target).WithTikvPersistence(_old, old));
 }
