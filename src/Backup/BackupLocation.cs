@@ -1,4 +1,5 @@
 using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
 using TiKvActors.Backup.Locations;
 using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
@@ -43,7 +44,7 @@ public sealed class BackupLocation : IDisposable
                     if (await FilesOf(name, key: null).FindManifestAsync(cancellationToken) is { } manifest)
                         backups.Add(manifest.ToInfo(name));
                 }
-                catch (BackupUnreadableException e)
+                catch (BackupException e)
                 {
                     backups.Add(new BackupInfo { Name = name, State = BackupState.Damaged, Problem = e.Message });
                 }
@@ -131,11 +132,18 @@ public sealed class BackupLocation : IDisposable
         var (logs, backups) = (new List<LogHistory>(), default(IReadOnlyList<BackupInfo>));
         foreach (var name in (await _storage.ListFoldersAsync(cancellation)).Where(LogFiles.IsName).Order(StringComparer.Ordinal))
         {
-            var log = LogOf(name, key: null);
-            var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
-            segments = await log.WithoutLossesAsync(segments, cancellation);
-            if (segments.Count + problems.Count > 0)
-                logs.Add(new LogHistory(name, segments, problems, backups ??= await ListAsync(cancellation)));
+            backups ??= await ListAsync(cancellation);
+            try
+            {
+                var log = LogOf(name, key: null);
+                var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
+                if (segments.Count + problems.Count > 0)
+                    logs.Add(new LogHistory(name, await log.WithoutLossesAsync(segments, cancellation), problems, backups));
+            }
+            catch (BackupException e)
+            {
+                logs.Add(new LogHistory(name, [], [e.Message], backups));
+            }
         }
 
         return logs;
@@ -150,13 +158,16 @@ public sealed class BackupLocation : IDisposable
         // Taking an older backup in silence would lose data.
         if (all.FirstOrDefault(backup => backup.State == BackupState.Damaged) is { } damaged)
             throw new BackupUnreadableException($"{damaged.Problem}. That may be the newest backup: to use another one, give its name");
+        var clusters = all.GroupBy(backup => backup.ClusterId).Select(same => $"{same.Key} (newest: {same.Last().Name})").ToList();
+        if (clusters.Count > 1)
+            throw new InvalidRequestException($"{this} has backups of the clusters {string.Join(", ", clusters)}: give the name of one");
         var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
         // The full backups of feeds lack raw keys.
         var logs = (await _storage.ListFoldersAsync(cancellation)).Where(LogFiles.IsName).Select(log => LogOf(log, key)).ToList();
         if (complete.FindAll(backup => !logs.Exists(log => log.Owns(backup))) is [_, ..] others)
             complete = others;
-        if (complete.DistinctBy(backup => backup.Scope).Count() > 1)
-            throw new InvalidRequestException($"{this} has backups of different keyspaces or ranges: give the name of one");
+        if (complete.Skip(1).Any(backup => !BackupPlan.HaveSameScope(complete[0], backup)))
+            throw new InvalidRequestException($"{this} has backups that may be of different keyspaces or ranges: give the name of one");
         return complete is [.., var newest]
             ? FilesOf(newest.Name, key)
             : throw new BackupNotFoundException($"{this} has no complete backup. A location is the folder above the backups' own folders");

@@ -11,6 +11,7 @@ namespace TiKvActors.Backup.Jobs;
 internal static class BackupPlan
 {
     private const string DefaultKeyspace = "DEFAULT";
+    private const string RangeScope = "a range of ";
 
     /// <summary>Returns a manifest without any rows.</summary>
     /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
@@ -53,6 +54,16 @@ internal static class BackupPlan
         static string Owner(string scope) => scope.Replace("transactional keys of ", "", StringComparison.Ordinal);
     }
 
+    /// <summary>Returns whether two backups are known to be of the same keys. The range of an encrypted backup is unknown.</summary>
+    public static bool HaveSameScope(BackupInfo a, BackupInfo b)
+    {
+        if (a.Scope != b.Scope)
+            return false;
+        if (!a.Scope.Contains(RangeScope, StringComparison.Ordinal))
+            return true;
+        return a.Sections is [var first, ..] && b.Sections is [var second, ..] && first.Start == second.Start && first.End == second.End;
+    }
+
     public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;
 
     private static IEnumerable<RowRange> RangesOf(BulkClient cluster, SavedKeyspace keyspace, BackupOptions options) =>
@@ -90,5 +101,5 @@ internal static class BackupPlan
 
     private static string ScopeOf(string? keyspace, BackupOptions options) =>
         options.Kinds switch { KeyKinds.Raw => "raw keys of ", KeyKinds.Transactional => "transactional keys of ", _ => "" }
-        + (HasRange(options) ? "a range of " : "") + (keyspace is null ? "the cluster" : $"keyspace {keyspace}");
+        + (HasRange(options) ? RangeScope : "") + (keyspace is null ? "the cluster" : $"keyspace {keyspace}");
 }

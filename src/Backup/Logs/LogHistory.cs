@@ -24,11 +24,14 @@ internal sealed record LogHistory(
         return stretches;
     }
 
-    /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
-    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) => Backups.Where(backup =>
+    /// <summary>Returns whether a backup is complete, and has the log's keys.</summary>
+    public bool Suits(BackupInfo backup) =>
         Segments is [{ Manifest: var log }, ..] && backup.State == BackupState.Complete && backup.ClusterId == log.Summary.ClusterId
-        && backup.IsEncrypted == log.IsEncrypted && BackupPlan.Covers(backup.Scope, log.Summary.Scope)
-        && backup.Timestamp >= time.From && backup.Timestamp <= time.To);
+        && backup.IsEncrypted == log.IsEncrypted && BackupPlan.Covers(backup.Scope, log.Summary.Scope);
+
+    /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
+    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) =>
+        Backups.Where(backup => Suits(backup) && backup.Timestamp >= time.From && backup.Timestamp <= time.To);
 
     /// <summary>Returns the newest backup from which the log leads to a timestamp; null if there is none.</summary>
     public BackupInfo? FindBase(ulong timestamp) =>

@@ -23,23 +23,46 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
 
         // Retention counts back from the end of the log, not from now, so that a lagging log keeps its length.
         var oldest = current.To - Math.Min(current.To, (ulong)TimestampLayout.Compose((long)keepFor.TotalMilliseconds, 0));
-        if (own.LastOrDefault(b => b.State == BackupState.Complete && b.Timestamp <= oldest) is { Timestamp: var first })
+        try
         {
-            foreach (var expired in own.Where(backup => backup.Timestamp < first).ToList())
-            {
-                await location.DeleteAsync(expired.Name, cancellation);
-                own.Remove(expired);
-            }
+            await DeleteExpiredAsync(own, segments, oldest, cancellation);
+        }
+        finally
+        {
+            // A backup that cannot be deleted must not prevent a new one.
+            await RenewAsync(history, current, oldest, report, cancellation);
+        }
+    }
 
-            await log.TrimAsync(segments, first, cancellation);
+    /// <param name="own">Loses the backups that are deleted.</param>
+    private async Task DeleteExpiredAsync(List<BackupInfo> own, List<LogSegment> segments, ulong oldest, CancellationToken cancellation)
+    {
+        var first = await own.Where(b => b.State == BackupState.Complete && b.Timestamp <= oldest).ToAsyncEnumerable()
+            .LastOrDefaultAsync(HasAllFilesAsync, cancellation);
+        if (first is null)
+            return;
+        foreach (var expired in own.FindAll(IsExpired))
+        {
+            own.Remove(expired);
+            await location.DeleteAsync(expired.Name, cancellation);
         }
 
+        await log.TrimAsync(segments, first.Timestamp, cancellation);
+
+        // Only its name tells the time of a backup that cannot be read.
+        bool IsExpired(BackupInfo backup) =>
+            backup.State == BackupState.Damaged ? string.CompareOrdinal(backup.Name, first.Name) < 0 : backup.Timestamp < first.Timestamp;
+    }
+
+    private async Task RenewAsync(
+        LogHistory history, RestoreWindow current, ulong oldest, Action<ulong> report, CancellationToken cancellation)
+    {
         var bases = await history.BasesIn(current with { To = ulong.MaxValue }).ToAsyncEnumerable().Where(HasAllFilesAsync)
             .ToListAsync(cancellation);
         report(bases.FirstOrDefault()?.Timestamp ?? 0);
         if (bases is [.., var newest] && newest.Timestamp > oldest)
             return;
-        var name = own.LastOrDefault(b => b.State == BackupState.Unfinished && b.Timestamp >= current.From)?.Name
+        var name = history.Backups.LastOrDefault(b => b.State == BackupState.Unfinished && b.Timestamp >= current.From)?.Name
             ?? log.BackupPrefix + BackupApi.NameAt(WatchCursor.At(await cluster.TimestampAsync(cancellation)).Time);
         bases.Add(await new BackupJob(cluster, location.FilesOf(name, options.Key), options).RunAsync(cancellation));
         report(bases[0].Timestamp);

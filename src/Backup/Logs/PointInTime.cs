@@ -52,12 +52,7 @@ internal static class PointInTime
     private static (string Log, BackupInfo Backup, ulong Timestamp) Choose(
         BackupLocation location, List<LogHistory> logs, RestoreOptions options)
     {
-        if (options.Name is { } name)
-            logs = LogFiles.IsName(name)
-                ? logs.FindAll(log => log.Name == name)
-                : logs.ConvertAll(log => log with { Backups = [.. log.Backups.Where(b => b.Name == name)] });
-        if (options.Keyspace is { } keyspace)
-            logs = logs.FindAll(log => Jobs.BackupPlan.Covers(log.ToInfo().Scope, $"keyspace {keyspace}"));
+        logs = LogChoice.Narrow(location, logs, options);
         var windows = logs.SelectMany(log => log.Windows()).ToList();
         var problems = string.Concat(logs.SelectMany(log => log.Problems).Take(1).Select(problem => $". {problem}"));
         if (windows.Count == 0)
@@ -66,14 +61,6 @@ internal static class PointInTime
         var isLatest = options.ToTimestamp == ulong.MaxValue;
         var timestamp = isLatest ? logs.SelectMany(log => log.Segments).Max(segment => segment.To) : options.ToTimestamp!.Value;
         var found = logs.FindAll(log => log.FindBase(timestamp) is not null);
-        logs.RemoveAll(log => log.Segments.Count == 0);
-        if ((isLatest ? logs : found).DistinctBy(log => log.ToInfo().ClusterId).Count() > 1
-            || (options is { Name: null, Keyspace: null } ? logs : found).DistinctBy(log => log.ToInfo().Scope).Count() > 1)
-        {
-            var names = string.Join(", ", logs.Select(log => log.Name));
-            throw new InvalidRequestException($"{location} has logs of different clusters or keyspaces: give the name of one ({names})");
-        }
-
         // Taking an earlier time in silence would lose data.
         if (found.Count == 0 || (isLatest && problems.Length > 0))
         {

@@ -15,7 +15,7 @@ internal sealed class BackupFlags
 
     public Argument<string?> Name { get; } = new("NAME")
     {
-        Description = "Name of the backup (default: the newest complete one)",
+        Description = "Name of the backup (default: the newest complete one, if all are of the same cluster and keys)",
         Arity = ArgumentArity.ZeroOrOne,
     };
 

@@ -24,9 +24,10 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             return;
         }
 
-        output.Table(["name", "state", "time", "of", "keys", "size", "stored"], backups.Select(b => b.State == BackupState.Damaged
-            ? new[] { b.Name, StateOf(b), "", "", "", "", "" }
-            : [b.Name, StateOf(b), TimeOf(b), b.Scope, Number(b.Keys), Sizes.Text(b.Bytes), StoredOf(b)]));
+        string[] columns = ["name", "state", "time", "cluster", "of", "keys", "size", "stored"];
+        output.Table(columns, backups.Select(b => b.State == BackupState.Damaged
+            ? new[] { b.Name, StateOf(b), "", "", "", "", "", "" }
+            : [b.Name, StateOf(b), TimeOf(b), $"{b.ClusterId}", b.Scope, Number(b.Keys), Sizes.Text(b.Bytes), StoredOf(b)]));
         foreach (var problem in backups.Select(b => b.Problem).OfType<string>())
             output.Alert(problem);
     }

@@ -37,7 +37,9 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
 
         Assert.Contains("within each region only", (await cluster.RunAsync(0, ["backup", "create", .. backup, "--keyspace", name])).Error);
         Assert.Contains("exists already", (await cluster.RunAsync(1, ["backup", "create", .. backup, "--keyspace", name])).Error);
-        Assert.Matches("first +complete .* 400 .*encrypted", (await cluster.RunAsync(0, "backup", "list", $"{Location}")).Output);
+        Assert.Matches(
+            $"first +complete .* {client.Admin.ClusterId} .* 400 .*encrypted",
+            (await cluster.RunAsync(0, "backup", "list", $"{Location}")).Output);
         Assert.Matches($"{name} +txn +all +200 ", (await cluster.RunAsync(0, ["backup", "show", .. backup])).Output);
         await cluster.RunAsync(0, ["backup", "verify", .. backup]);
         Assert.Contains("not empty", (await cluster.RunAsync(1, ["restore", .. backup])).Error);

@@ -1,0 +1,38 @@
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup.Logs;
+
+/// <summary>Finds the logs that a restore may use. The time never decides between clusters or keyspaces. Does no I/O.</summary>
+internal static class LogChoice
+{
+    /// <exception cref="InvalidRequestException">The options leave several clusters or keyspaces.</exception>
+    /// <exception cref="BackupUnreadableException">A log that may be meant cannot be read.</exception>
+    public static List<LogHistory> Narrow(BackupLocation location, List<LogHistory> logs, RestoreOptions options)
+    {
+        var namesLog = options.Name is not null && LogFiles.IsName(options.Name);
+        if (namesLog)
+            logs = logs.FindAll(log => log.Name == options.Name);
+        if (logs.Find(log => log.Segments.Count == 0) is { } unreadable)
+            throw new BackupUnreadableException($"{unreadable.Problems[0]}. To use another log, give its name");
+        if (options.Keyspace is { } keyspace)
+            logs = logs.FindAll(log => BackupPlan.Covers(SummaryOf(log).Scope, $"keyspace {keyspace}"));
+        if (namesLog)
+            return logs;
+        if (options.Name is { } name)
+        {
+            logs = logs.ConvertAll(log => log with { Backups = [.. log.Backups.Where(b => b.Name == name && log.Suits(b))] });
+            logs.RemoveAll(log => log.Backups.Count == 0);
+        }
+
+        var backups = logs.SelectMany(log => log.Backups).Where(backup => backup.State != BackupState.Damaged);
+        var clusters = logs.Select(log => SummaryOf(log).ClusterId).Union(backups.Select(backup => backup.ClusterId));
+        if (clusters.Count() <= 1 && (options.Keyspace is not null || logs.DistinctBy(log => SummaryOf(log).Scope).Count() <= 1))
+            return logs;
+        var names = string.Join(", ", logs.Select(log => $"{log.Name} of cluster {SummaryOf(log).ClusterId}"));
+        throw new InvalidRequestException($"{location} has data of different clusters or keyspaces: give the name of a log ({names})");
+    }
+
+    private static Summary SummaryOf(LogHistory log) => log.Segments[0].Manifest.Summary;
+}
