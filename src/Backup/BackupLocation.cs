@@ -83,7 +83,7 @@ public sealed class BackupLocation : IDisposable
         Task.Run<IReadOnlyList<BackupLogInfo>>(
             async () => (await ReadLogsAsync(cancellationToken)).ConvertAll(log => log.ToInfo()), cancellationToken);
 
-    /// <summary>Reads and checks every file of a log, and of the full backups with which its windows begin.</summary>
+    /// <summary>Reads and checks every file of a log, and of the full backups with which a restore from it may begin.</summary>
     /// <param name="name">A <see cref="BackupLogInfo.Name"/>.</param>
     /// <inheritdoc cref="GetAsync" path="/exception"/>
     public Task VerifyLogAsync(
@@ -100,8 +100,12 @@ public sealed class BackupLocation : IDisposable
             var history = new LogHistory(name, segments, problems, await ListAsync(cancellationToken));
             if (history.Backups.FirstOrDefault(backup => log.Owns(backup) && backup.State == BackupState.Damaged) is { } damaged)
                 throw new BackupUnreadableException(damaged.Problem!);
-            foreach (var window in history.Windows())
-                await VerifyAsync(history.FindBase(window.From)!.Name, key, progress, cancellationToken);
+            if (history.FindLosses().FirstOrDefault() is { } loss)
+                throw new BackupUnreadableException(loss);
+            if (history.FindBase(segments.Max(segment => segment.To)) is null)
+                throw new BackupException($"the end of log {name} can't be restored, because it lacks a full backup");
+            foreach (var backup in history.Stretches().SelectMany(history.BasesIn))
+                await VerifyAsync(backup.Name, key, progress, cancellationToken);
         }, cancellationToken);
 
     /// <summary>Deletes a backup in any state, or a log whose feed was removed. Other files in its folder stay.</summary>

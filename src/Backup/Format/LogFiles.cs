@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using System.Text;
 using System.Text.RegularExpressions;
 using TiKvActors.Backup.Locations;
 
@@ -30,7 +31,10 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public string Name => name;
 
     /// <summary>The beginning of the names of the full backups that the log's feed makes.</summary>
-    public string BackupPrefix => $"{name[..^Suffix.Length]}.";
+    public string BackupPrefix => BackupPrefixOf(name);
+
+    /// <summary>The file with a timestamp that the newest segment has reached. It reveals the loss of that segment.</summary>
+    private string EndPath => $"{name}/end";
 
     public static bool IsName(string name) => name.EndsWith(Suffix, StringComparison.Ordinal) && BackupFiles.IsName(name[..^Suffix.Length]);
 
@@ -44,7 +48,15 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     public override string ToString() => storage.Describe(name);
 
-    public bool Owns(BackupInfo backup) => backup.Name.StartsWith(BackupPrefix, StringComparison.Ordinal);
+    public bool Owns(BackupInfo backup) => Owns(name, backup);
+
+    public static bool Owns(string log, BackupInfo backup) => backup.Name.StartsWith(BackupPrefixOf(log), StringComparison.Ordinal);
+
+    public static string DescribeLoss(string log, ulong after) =>
+        $"log {log} lacks changes after {RestoreWindow.TimeOf(after)}: a segment is missing";
+
+    public Task WriteEndAsync(ulong timestamp, CancellationToken cancellation) =>
+        storage.WriteAsync(EndPath, Encoding.ASCII.GetBytes($"{timestamp:x16}"), overwrite: true, cancellation);
 
     public async Task<bool> HasSegmentAsync(string file, CancellationToken cancellation) =>
         await storage.ReadAsync($"{name}/{file}", cancellation) is not null;
@@ -57,6 +69,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public async Task<(List<LogSegment> Segments, List<string> Problems)> ReadSegmentsAsync(CancellationToken cancellation)
     {
         var (segments, problems) = (new ConcurrentBag<LogSegment>(), new ConcurrentBag<string>());
+        var end = await storage.ReadAsync(EndPath, cancellation);
         // One listing can miss a file that is being replaced.
         var files = (await ListAsync(name, cancellation)).Union(await ListAsync(name, cancellation))
             .Where(f => f.EndsWith(".json", StringComparison.Ordinal));
@@ -73,7 +86,14 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
                 problems.Add(e.Message);
             }
         }, cancellation);
-        return ([.. segments.OrderBy(s => (s.From, s.To))], [.. problems.Order(StringComparer.Ordinal)]);
+        var own = segments.OrderBy(s => (s.From, s.To)).GroupBy(s => (s.Manifest.Summary.ClusterId, s.Manifest.Summary.Scope))
+            .MaxBy(same => same.Count())?.ToList() ?? [];
+        foreach (var foreign in segments.Except(own))
+            problems.Add($"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its log");
+        // Logs of earlier builds have no such file.
+        if (problems.IsEmpty && end is not null && CheckEnd(end, own) is { } problem)
+            problems.Add(problem);
+        return (own, [.. problems.Order(StringComparer.Ordinal)]);
     }
 
     /// <summary>Returns the data files of segments that have changes after a timestamp.</summary>
@@ -116,12 +136,26 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         var (segments, rows) = (await ListAsync(name, cancellation), await ListAsync(Rows.Name, cancellation));
         await DeleteAsync(name, segments, cancellation);
         await DeleteAsync(Rows.Name, rows, cancellation);
-        // A folder in a file system ends with the deletion of a file in it.
-        await DeleteAsync(name, segments.Take(1), cancellation);
-        return segments.Count + rows.Count > 0;
+        var hasEnd = await storage.ReadAsync(EndPath, cancellation) is not null;
+        // This comes last, because a folder in a file system ends with the deletion of a file in it.
+        await storage.DeleteAsync(EndPath, cancellation);
+        return hasEnd || segments.Count + rows.Count > 0;
     }
 
+    private static string BackupPrefixOf(string log) => $"{log[..^Suffix.Length]}.";
+
     private static string NameAt(ulong timestamp) => $"{timestamp:x16}{Random.Shared.NextInt64():x16}";
+
+    /// <returns>Null if the segments reach the end.</returns>
+    private string? CheckEnd(byte[] file, List<LogSegment> segments)
+    {
+        if (file.Length != 16 || !ulong.TryParse(file, NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var end))
+            return $"{storage.Describe(EndPath)} is damaged";
+        if (segments.Count == 0)
+            return $"all segments of log {name} are missing";
+        var reached = segments.Max(segment => segment.To);
+        return reached < end ? DescribeLoss(name, reached) : null;
+    }
 
     private async Task<List<string>> ListAsync(string folder, CancellationToken cancellation) =>
         [.. (await storage.ListFilesAsync(folder, cancellation)).Keys.Where(file => OwnFileName().IsMatch(file))];

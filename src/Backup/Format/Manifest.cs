@@ -15,7 +15,12 @@ namespace TiKvActors.Backup.Format;
 /// <param name="EndTimestamp">A timestamp from after the last read; 0 while the backup is unfinished.</param>
 internal sealed record Summary(
     ulong ClusterId, TikvApiVersion ApiMode, string Scope, ulong Timestamp, ulong EndTimestamp = 0, long Keys = 0, long Bytes = 0,
-    long StoredBytes = 0);
+    long StoredBytes = 0)
+{
+    /// <summary>Set in a segment with which a feed has begun anew: its checkpoint before the gap, or 0 if it had none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ulong? GapFrom { get; init; }
+}
 
 /// <summary>The part of a manifest that is encrypted if the backup is.</summary>
 internal sealed record Content(

@@ -41,8 +41,21 @@ internal sealed record LogHistory(
     public List<RestoreWindow> Windows() =>
         [.. Stretches().SelectMany(stretch => BasesIn(stretch).Take(1).Select(first => stretch with { From = first.Timestamp }))];
 
+    /// <summary>Describes the gaps that the feed has not left itself.</summary>
+    public IEnumerable<string> FindLosses()
+    {
+        // A feed deletes its full backups before their segments, so the log must reach back to the oldest one.
+        var reached = Backups.FirstOrDefault(backup => LogFiles.Owns(Name, backup) && Suits(backup))?.Timestamp;
+        foreach (var segment in Segments.Select(s => s.Manifest.Summary).OrderBy(s => s.GapFrom ?? s.Timestamp))
+        {
+            if (reached is { } end && end < Math.Min(segment.Timestamp, segment.GapFrom ?? ulong.MaxValue))
+                yield return LogFiles.DescribeLoss(Name, end);
+            reached = Math.Max(reached ?? 0, segment.EndTimestamp);
+        }
+    }
+
     public BackupLogInfo ToInfo() => new(
         Name, Segments.FirstOrDefault()?.Manifest.Summary.ClusterId ?? 0,
         Segments.FirstOrDefault()?.Manifest.Summary.Scope ?? "", Windows(),
-        Segments.Sum(segment => segment.Manifest.Summary.StoredBytes), Problems);
+        Segments.Sum(segment => segment.Manifest.Summary.StoredBytes), [.. Problems, .. FindLosses()]);
 }

@@ -87,6 +87,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
         WatchedKeys keys, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
     {
         var (writer, written) = (default(LogWriter), default(Stopwatch));
+        ulong? gapFrom = from == 0 ? _progress.Checkpoint : null;
         // A log may have a change twice, so the watch needs no memory for preventing that.
         var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from), MaxBufferBytes = 0 };
         await foreach (var update in cluster.WatchAsync(keys, options, cancellation))
@@ -105,7 +106,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
                 continue;
             written = Stopwatch.StartNew();
             var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
-            await writer.CheckpointAsync(mark, summary, content, cancellation);
+            await writer.CheckpointAsync(mark, summary with { GapFrom = gapFrom }, content, cancellation);
             yield return mark;
         }
     }

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Appends changes to a log. Each checkpoint writes a data file, and then replaces the file of the current segment. No file is shared with
+/// Appends changes to a log. Each checkpoint writes a data file, and then replaces the file of the current segment. Neither is shared with
 /// another writer, so one that has been replaced and still runs does no harm. Not thread-safe.
 /// </summary>
 /// <param name="from">The writer gets all changes after this timestamp.</param>
@@ -15,6 +15,7 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
 {
     private const int MaxFilesInSegment = 512;
 
+    private readonly ulong _from = from;
     private readonly ArrayBufferWriter<byte> _rows = new();
     private readonly List<DataFile> _files = [];
     private (string File, ulong From) _segment = (LogFiles.NewSegmentName(from), from);
@@ -43,12 +44,16 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
             throw new BackupException($"log {log} was deleted while it was written");
         await FlushAsync(cancellation);
         summary = summary with { Timestamp = _segment.From, EndTimestamp = timestamp, StoredBytes = _storedBytes };
+        if (_segment.From != _from)
+            summary = summary with { GapFrom = null };
         // A restore to a time before a keyspace was disabled, or a setting was changed, must not repeat that. So a change ends the segment.
         var before = _lastCheckpoint?.Content ?? content;
         var keyspaces = before.Keyspaces.UnionBy(content.Keyspaces, keyspace => keyspace.Id);
         await log.WriteSegmentAsync(
             _segment.File, summary, before with { Keyspaces = [.. keyspaces], Sections = content.Sections, LogFiles = _files },
             cancellation);
+        if (_lastCheckpoint?.File != _segment.File)
+            await log.WriteEndAsync(timestamp, cancellation);
         _lastCheckpoint = (_segment.File, content);
         if (timestamp - _segment.From < segmentLength && _files.Count < MaxFilesInSegment && ManifestCodec.AreEqual(before, content))
             return;

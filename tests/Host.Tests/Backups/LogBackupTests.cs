@@ -63,6 +63,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
 
         Assert.Contains("has a gap", (await cluster.RunAsync(0, "ctl", "feed", "list")).Error);
         Assert.Equal(2, (await Location.ListLogsAsync())[0].Windows.Count);
+        Assert.Empty((await Location.ListLogsAsync())[0].Problems);
         await cluster.RunAsync(3, "restore", $"{Location}", "--to", $"{lost}");
         await Eventually.TrueAsync(async () => await Location.ListLogsAsync() is [{ Windows: [var only] }] && only.From > lost, "trimming");
         await client.Feeds.RemoveAsync(name);
