@@ -18,4 +18,25 @@ internal static class Concurrently
             ExceptionDispatchInfo.Throw(failure);
         await all;
     }
+
+    /// <summary>Runs some work, and calls <paramref name="renew"/> at intervals meanwhile. If that fails, cancels the work.</summary>
+    public static async Task KeepAliveAsync(
+        Func<CancellationToken, Task> work, TimeSpan interval, Func<Task> renew, CancellationToken cancellation)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        using var renewals = new PeriodicTimer(interval);
+        var running = work(stop.Token);
+        try
+        {
+            while (await Task.WhenAny(running, renewals.WaitForNextTickAsync(CancellationToken.None).AsTask()) != running)
+                await renew();
+        }
+        finally
+        {
+            await stop.CancelAsync();
+            await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await running;
+    }
 }

@@ -5,6 +5,7 @@ using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Rows;
+using StoreState = TiKvActors.Protocol.Metapb.StoreState;
 
 namespace TiKvActors.Backup.Imports;
 
@@ -41,8 +42,15 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             return;
         var import = await CheckTargetAsync(plan.Source, plan.Ranges, cancellation);
         if (import is not null)
-            options.OnNotice?.Invoke($"resuming import {import.Id}");
+            options.OnNotice?.Invoke($"resuming import {import.Id}, and checking what it has written");
         import ??= await _records.BeginAsync(plan, cancellation);
+        if (import.State == ImportState.Committed)
+        {
+            await _records.FinishAsync(import, cancellation);
+            await CheckCommittedAsync(import, plan, cancellation);
+            return;
+        }
+
         try
         {
             if (import.State == ImportState.Closing)
@@ -51,7 +59,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             {
                 if (import.DonePieces == 0)
                     await new RegionSpreader(cluster, options.OnNotice).RunAsync(plan, cancellation);
-                await WriteAllAsync(import, plan, cancellation);
+                await FillAsync(import, plan, cancellation);
                 import = await AdvanceAsync(new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed }, cancellation);
             }
 
@@ -130,24 +138,62 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     private static TargetNotEmptyException NotEmpty(RowRange range, string found) =>
         new($"the target is not empty: among the {range}, {found}");
 
+    private Task CheckCommittedAsync(Import import, ImportPlan plan, CancellationToken cancellation) =>
+        Concurrently.ForEachAsync(plan.Pieces.ToAsyncEnumerable(), BackupFiles.Parallelism, async (read, token) =>
+        {
+            var piece = await read(token);
+            if (!await IsStoredAsync(piece, importId: 0, token))
+            {
+                throw new JobEndedException(
+                    $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows now. "
+                        + "Unless clients or TTLs explain that, delete these keys and import them again");
+            }
+        }, cancellation);
+
+    /// <summary>Writes all pieces. If a store is removed meanwhile, as by an unsafe recovery, checks them again.</summary>
+    private async Task FillAsync(Import import, ImportPlan plan, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            var stores = await ListStoresAsync();
+            await WriteAllAsync(import, plan, cancellation);
+            if (stores.IsSubsetOf(await ListStoresAsync()))
+                return;
+            import = await AdvanceAsync(new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing }, cancellation);
+        }
+
+        async Task<HashSet<(ulong, StoreState)>> ListStoresAsync() =>
+            [.. (await cluster.Admin.ListStoresAsync(cancellation)).Select(store => (store.Id, store.State))];
+    }
+
+    private async Task<bool> IsStoredAsync(Piece piece, ulong importId, CancellationToken cancellation)
+    {
+        var (expected, found) = await RowReader.CompareAsync(cluster, piece.Range, piece.Rows, importId, cancellation);
+        return expected == found;
+    }
+
     private async Task WriteAllAsync(Import import, ImportPlan plan, CancellationToken cancellation)
     {
         var meter = new TransferMeter(options.Progress, "write", (long)import.TotalBytes, options.BytesPerSecond ?? 0);
-        meter.Add(0, (long)import.DoneBytes);
-        var done = new AdvanceImportRequest
-        {
-            Id = import.Id,
-            State = ImportState.Writing,
-            CommitTs = import.CommitTs,
-            DonePieces = import.DonePieces,
-            DoneBytes = import.DoneBytes,
-        };
+        var done = new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing, CommitTs = import.CommitTs };
         // The sizes of the pieces that are done while an earlier one is not.
         var ahead = new Dictionary<int, long>();
-        var pieces = plan.Pieces.Index().Skip((int)import.DonePieces).ToAsyncEnumerable();
+        var pieces = plan.Pieces.Index().ToAsyncEnumerable();
         await Concurrently.ForEachAsync(pieces, BackupFiles.Parallelism, async (next, token) =>
         {
-            var bytes = await WriteAsync(import, await next.Item(token), meter, token);
+            var piece = await next.Item(token);
+            long bytes;
+            // The regions may have lost a piece since PD recorded it.
+            if ((ulong)next.Index < import.DonePieces && await IsStoredAsync(piece, import.Id, token))
+            {
+                bytes = RowSum.Of(piece.Rows.Span).Bytes;
+                meter.Add(0, bytes);
+            }
+            else
+            {
+                bytes = await WriteAsync(import, piece, meter, token);
+            }
+
             AdvanceImportRequest progress;
             lock (ahead)
             {

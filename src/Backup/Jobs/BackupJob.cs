@@ -92,9 +92,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 || (BackupPlan.HasRange(options)
                     && !earlier.Sections.Select(s => s.Range).SequenceEqual(content.Sections.Select(s => s.Range))))
                 throw new BackupException($"{files} is an unfinished backup of another cluster or other keys: choose another name");
-            var obstacle = await files.FindLostFileAsync(earlier, cancellation) is { } lost ? $"{lost} is lost"
-                : await TrySetBarrierAsync(found.Summary, earlier, cancellation) ? null
-                : "garbage collection has passed its timestamp";
+            var obstacle = await FindObstacleAsync(found.Summary, earlier, cancellation);
             options.OnNotice?.Invoke(obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}");
             if (obstacle is null)
                 return (found.Summary, earlier);
@@ -104,6 +102,25 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         return await TrySetBarrierAsync(summary, content, cancellation)
             ? (summary, content)
             : throw new BackupException("garbage collection passed the backup's timestamp before it could begin: raise tikv.gc.life-time");
+    }
+
+    /// <summary>Sets the barrier of an unfinished backup, and checks its files.</summary>
+    /// <returns>Why it cannot be resumed; null if it can.</returns>
+    private async Task<string?> FindObstacleAsync(Summary summary, Content content, CancellationToken cancellation)
+    {
+        if (!await TrySetBarrierAsync(summary, content, cancellation))
+            return "garbage collection has passed its timestamp";
+        try
+        {
+            await Concurrently.KeepAliveAsync(
+                stop => files.VerifyAsync([.. content.AllFiles()], options.Progress, stop), VersionHold.RenewalInterval,
+                () => TrySetBarrierAsync(summary, content, cancellation), cancellation);
+            return null;
+        }
+        catch (BackupUnreadableException e)
+        {
+            return e.Message;
+        }
     }
 
     private async Task<bool> TrySetBarrierAsync(Summary summary, Content content, CancellationToken cancellation) =>

@@ -132,7 +132,8 @@ public static class RegionErrors
 
     public static Error ImportEnded(ulong regionId, ulong importId) => new()
     {
-        Message = Text($"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region"),
+        Message = Text($"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region")
+            + Text($". After an unsafe recovery, run 'tkv ctl import abort {importId}' and begin again"),
         FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
     };
 
