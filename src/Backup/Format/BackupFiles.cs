@@ -25,7 +25,12 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     /// <summary>More than any data file has: <see cref="FileBytes"/>, a page, and the largest row.</summary>
     private const int MaxFileBytes = 32 << 20;
 
+    private static readonly TimeSpan _cleanupTimeout = TimeSpan.FromSeconds(10);
+
     private readonly ConcurrentQueue<string> _written = [];
+
+    /// <summary>The data files that this object has written, and that no progress, manifest or segment can list.</summary>
+    private readonly ConcurrentDictionary<string, bool> _unlisted = [];
 
     public string Name => name;
 
@@ -71,7 +76,46 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         : manifest.Content ?? throw new BackupException($"backup {this} is encrypted: its encryption key must be given");
 
     public Task WriteProgressAsync(Summary summary, Content content, CancellationToken cancellation) =>
-        storage.WriteAsync(PathOf(ProgressFile), ManifestCodec.Encode(summary, content, key), overwrite: true, cancellation);
+        WriteListAsync(PathOf(ProgressFile), ManifestCodec.Encode(summary, content, key), content.AllFiles(), cancellation);
+
+    /// <summary>Replaces a file that lists data files.</summary>
+    public async Task WriteListAsync(string path, byte[] bytes, IEnumerable<DataFile> listed, CancellationToken cancellation)
+    {
+        var added = listed.Select(file => file.Name).Where(_unlisted.ContainsKey).ToList();
+        added.ForEach(file => _unlisted.TryRemove(file, out _));
+        try
+        {
+            await storage.WriteAsync(path, bytes, overwrite: true, cancellation);
+        }
+        catch (BackupException) when (!storage.MayWriteLate)
+        {
+            if (!(await storage.ReadAsync(path, cancellation)).AsSpan().SequenceEqual(bytes))
+                added.ForEach(file => _unlisted[file] = true);
+            throw;
+        }
+    }
+
+    /// <summary>Frees the room of the data files that a failed or cancelled job has written in vain, if the storage allows it.</summary>
+    public async Task DeleteUnlistedAsync()
+    {
+        // The time limit is for each file, so that only a storage that doesn't answer ends the work.
+        var deleting = Concurrently.ForEachAsync(_unlisted.Keys.ToAsyncEnumerable(), 4 * Parallelism, async (file, stop) =>
+        {
+            using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stop);
+            timeout.CancelAfter(_cleanupTimeout);
+            await storage.DeleteAsync(PathOf(file), timeout.Token);
+            _unlisted.TryRemove(file, out _);
+        }, CancellationToken.None);
+        // The job reports its own failure. The files that stay go when the backup is complete, or when the log expires.
+        await deleting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Deletes the data files of an unfinished backup that has begun again.</summary>
+    public async Task DeleteRowsAsync(Content abandoned, CancellationToken cancellation)
+    {
+        await CheckUnfinishedAsync(cancellation);
+        await DeleteAsync(abandoned.AllFiles().Select(file => file.Name), cancellation);
+    }
 
     /// <summary>Checks that no other program has completed or deleted the backup.</summary>
     public async Task CheckUnfinishedAsync(CancellationToken cancellation)
@@ -99,6 +143,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     {
         if (await FindLostFileAsync(content, cancellation) is { } lost)
             throw new BackupException($"{lost} was deleted or changed while the backup ran");
+        // If the manifest fails, the next attempt resumes with all files.
+        if (content.AllFiles().Any(file => _unlisted.ContainsKey(file.Name)))
+            await WriteProgressAsync(summary with { EndTimestamp = 0 }, content, cancellation);
         // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that exists may
         // also be this one, from an attempt whose answer was lost.
         var bytes = ManifestCodec.Encode(summary, content, key);
@@ -150,6 +197,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         if (key is not null)
             stored = key.Encrypt(stored.Span, associated: Encoding.ASCII.GetBytes(file));
         var hash = ByteString.CopyFrom(SHA256.HashData(stored.Span));
+        _unlisted[file] = true;
         await storage.WriteAsync(PathOf(file), stored, overwrite: true, cancellation);
         ArrayPool<byte>.Shared.Return(buffer);
         return new DataFile(file, stored.Length, hash, sum);
@@ -187,12 +235,12 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         }, cancellation);
     }
 
-    private async Task DeleteExceptAsync(HashSet<string> kept, CancellationToken cancellation)
-    {
-        var files = (await storage.ListFilesAsync(Name, cancellation)).Keys.Where(f => OwnFileName().IsMatch(f) && !kept.Contains(f));
-        await Concurrently.ForEachAsync(
-            files.ToAsyncEnumerable(), 4 * Parallelism, (file, token) => storage.DeleteAsync(PathOf(file), token), cancellation);
-    }
+    private async Task DeleteExceptAsync(HashSet<string> kept, CancellationToken cancellation) =>
+        await DeleteAsync((await storage.ListFilesAsync(Name, cancellation)).Keys.Except(kept), cancellation);
+
+    private Task DeleteAsync(IEnumerable<string> files, CancellationToken cancellation) => Concurrently.ForEachAsync(
+        files.Where(file => OwnFileName().IsMatch(file)).ToAsyncEnumerable(), 4 * Parallelism,
+        (file, token) => storage.DeleteAsync(PathOf(file), token), cancellation);
 
     private string PathOf(string file) => $"{Name}/{file}";
 

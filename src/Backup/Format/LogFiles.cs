@@ -62,8 +62,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         await storage.ReadAsync($"{name}/{file}", cancellation) is not null;
 
     public Task WriteSegmentAsync(string file, Summary summary, Content content, CancellationToken cancellation) =>
-        storage.WriteAsync(
-            $"{name}/{file}", ManifestCodec.Encode(summary, content, key, ManifestCodec.LogType), overwrite: true, cancellation);
+        Rows.WriteListAsync(
+            $"{name}/{file}", ManifestCodec.Encode(summary, content, key, ManifestCodec.LogType), content.LogFiles ?? [], cancellation);
 
     /// <returns>The segments in the order of their beginnings, and why others can't be read.</returns>
     public async Task<(List<LogSegment> Segments, List<string> Problems)> ReadSegmentsAsync(CancellationToken cancellation)

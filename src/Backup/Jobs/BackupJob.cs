@@ -59,6 +59,10 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             options.OnNotice?.Invoke($"to resume the backup, run it again with the name {files.Name}");
             throw;
         }
+        finally
+        {
+            await files.DeleteUnlistedAsync();
+        }
 
         Task CopyAllAsync(CancellationToken stop) => Concurrently.ForEachAsync(regions, BackupFiles.Parallelism, async (next, token) =>
         {
@@ -99,9 +103,11 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         }
 
         await files.WriteProgressAsync(summary, content, cancellation);
-        return await TrySetBarrierAsync(summary, content, cancellation)
-            ? (summary, content)
-            : throw new BackupException("garbage collection passed the backup's timestamp before it could begin: raise tikv.gc.life-time");
+        if (!await TrySetBarrierAsync(summary, content, cancellation))
+            throw new BackupException("garbage collection passed the backup's timestamp before it could begin: raise tikv.gc.life-time");
+        if (found is not null)
+            await files.DeleteRowsAsync(files.ContentOf(found), cancellation);
+        return (summary, content);
     }
 
     /// <summary>Sets the barrier of an unfinished backup, and checks its files.</summary>

@@ -6,6 +6,8 @@ namespace TiKvActors.Backup.Locations;
 /// <summary>A location in the file system. New folders are readable only by their owner.</summary>
 internal sealed partial class FolderStorage(string root) : IBackupStorage
 {
+    public bool MayWriteLate => false;
+
     public string Describe(string path) => Path.Combine(root, path);
 
     public Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation) =>

@@ -6,6 +6,9 @@ namespace TiKvActors.Backup.Locations;
 /// </summary>
 internal interface IBackupStorage : IDisposable
 {
+    /// <summary>Whether a write that has failed may still take effect later.</summary>
+    bool MayWriteLate { get; }
+
     /// <summary>Returns the full name of a file or folder, for messages.</summary>
     string Describe(string path);
 

@@ -46,6 +46,8 @@ internal sealed class S3Storage : IBackupStorage
     /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
     public TimeSpan FirstPause { get; init; } = TimeSpan.FromMilliseconds(200);
 
+    public bool MayWriteLate => true;
+
     public string Describe(string path) => $"s3://{_bucket}/{_prefix}{path}".TrimEnd('/');
 
     public Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation) =>

@@ -61,6 +61,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
             {
                 await stop.CancelAsync();
                 await (keeping ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await _log.Rows.DeleteUnlistedAsync();
             }
         }
     }

@@ -25,6 +25,8 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
         var oldest = current.To - Math.Min(current.To, (ulong)TimestampLayout.Compose((long)keepFor.TotalMilliseconds, 0));
         try
         {
+            foreach (var abandoned in own.Where(b => b.State == BackupState.Unfinished && b.Timestamp < current.From))
+                await location.DeleteAsync(abandoned.Name, cancellation);
             await DeleteExpiredAsync(own, segments, oldest, cancellation);
         }
         finally
