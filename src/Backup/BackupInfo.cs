@@ -63,6 +63,12 @@ public sealed class BackupInfo
 
     /// <summary>The ids of the placement rules. Empty if <see cref="Sections"/> is null.</summary>
     public IReadOnlyList<string> PlacementRules { get; init; } = [];
+
+    /// <summary>The ids of the restores and bulk loads that were unfinished. The backup has no keys in their ranges.</summary>
+    public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
+
+    /// <inheritdoc cref="Format.Summary.PendingImports"/>
+    internal IReadOnlyList<ulong> PendingImports { get; init; } = [];
 }
 
 /// <summary>The raw or the transactional keys of one range.</summary>

@@ -51,9 +51,9 @@ public sealed class ImportApi
             var import => import is not null,
         }, cancellationToken);
 
-    /// <inheritdoc cref="ImportRecords.FinishAsync"/>
+    /// <inheritdoc cref="ImportRecords.AbortAsync"/>
     internal Task FinishAsync(Import import, CancellationToken cancellation) =>
-        RunAsync(all => all.FinishAsync(import, cancellation), cancellation);
+        RunAsync(all => all.AbortAsync(import.Id, cancellation), cancellation);
 
     private static ImportInfo Describe(Import import) => new(
         import.Id, import.Description, import.State.ToString().ToLowerInvariant(), (long)import.DoneBytes, (long)import.TotalBytes,

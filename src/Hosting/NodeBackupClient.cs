@@ -64,7 +64,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
 
     private static StoredBackup Describe(BackupInfo backup) => new(
         backup.Name, backup.State == BackupState.Complete, backup.Keys, backup.Bytes, backup.StoredBytes,
-        IsDamaged: backup.State == BackupState.Damaged);
+        IsDamaged: backup.State == BackupState.Damaged, OmitsImports: backup.OmittedImports.Count > 0);
 
     /// <summary>Passes reports on in their order, which <see cref="Progress{T}"/> would not keep.</summary>
     private sealed class ProgressRelay(Action<BackupRunProgress> report) : IProgress<TransferProgress>

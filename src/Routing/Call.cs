@@ -103,6 +103,9 @@ internal sealed class Call
     /// </summary>
     public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
 
+    /// <summary>The import or flashback that had closed the region of the last attempt; null if it failed for another reason.</summary>
+    public ulong? ClosedBy => _shared.Last.Error?.FlashbackInProgress?.FlashbackStartTs;
+
     public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
 
     /// <summary>Records that the answer to a request was lost.</summary>

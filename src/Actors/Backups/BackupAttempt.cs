@@ -17,7 +17,12 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
         // PD may have moved after the backup was complete, and before it learned of that.
         var backup = stored.FirstOrDefault(b => b.IsComplete && b.Name == order.Name)
             ?? await client.CreateAsync(order.Spec, order.Name, report, cancellationToken).ConfigureAwait(false);
-        await DeleteAsync(order.Series.Expired(Names(b => b.IsComplete), Names(b => b.IsDamaged), order.Name)).ConfigureAwait(false);
+        // An unfinished restore may need an older backup. So one that lacks its keys replaces only others of that sort.
+        var whole = Names(b => b.IsComplete && !b.OmitsImports);
+        var expired = backup.OmitsImports
+            ? order.Series.Expired(Names(b => b.IsComplete && b.OmitsImports), [], order.Name)
+            : order.Series.Expired(whole, Names(b => b.IsDamaged || b.OmitsImports), order.Name);
+        await DeleteAsync(expired).ConfigureAwait(false);
         return new BackupRun
         {
             IsComplete = true,

@@ -5,7 +5,7 @@ namespace TiKvActors.Actors.Backups;
 
 /// <summary>A backup in a location. It is complete, damaged, or else unfinished.</summary>
 public sealed record StoredBackup(
-    string Name, bool IsComplete, long Keys = 0, long Bytes = 0, long StoredBytes = 0, bool IsDamaged = false);
+    string Name, bool IsComplete, long Keys = 0, long Bytes = 0, long StoredBytes = 0, bool IsDamaged = false, bool OmitsImports = false);
 
 /// <summary>The calls of the backup library that PD needs. The node's host implements them, because they need a client.</summary>
 public interface IBackupClient
@@ -21,7 +21,7 @@ public interface IBackupClient
     /// <summary>Writes the log of a feed until it is cancelled or fails.</summary>
     Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken);
 
-    /// <summary>Opens the ranges of an import that is committed or aborted, and ends it.</summary>
+    /// <summary>Aborts an import unless it is committed, opens its ranges, and ends it.</summary>
     Task FinishImportAsync(Import import, CancellationToken cancellationToken);
 }
 

@@ -1,4 +1,5 @@
 using TiKvActors.Backup.Format;
+using TiKvActors.Client;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Rows;
@@ -50,7 +51,7 @@ internal sealed class RowReader(BulkClient cluster, RowRange range, ExportRowsRe
         var (call, router) = (cluster.Start($"reading {rest}", cancellation), cluster.RouterOf(rest));
         while (true)
         {
-            var page = await router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), _followers);
+            var page = await SendAsync(call, router, rest);
             _followers?.Answered();
             if (page.Error is { } error)
                 throw KeyErrors.ToException(error, call, cluster.Connection.TxnKeys);
@@ -62,6 +63,18 @@ internal sealed class RowReader(BulkClient cluster, RowRange range, ExportRowsRe
             if (!page.SnapshotLost)
                 (Rest, _continues) = (rest.After(page.EndKey), page.HasMore);
             return page;
+        }
+    }
+
+    private async Task<ExportRowsResponse> SendAsync(Call call, RegionRouter router, RowRange rest)
+    {
+        try
+        {
+            return await router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), _followers);
+        }
+        catch (ServerErrorException e) when (call.ClosedBy is { } closedBy)
+        {
+            throw new RegionClosedException(closedBy, e.Message);
         }
     }
 

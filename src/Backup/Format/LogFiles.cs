@@ -15,6 +15,9 @@ internal sealed record LogSegment(string File, Manifest Manifest)
     public ulong From { get; init; } = Manifest.Summary.Timestamp;
 
     public ulong To => Manifest.Summary.EndTimestamp;
+
+    /// <summary>Returns whether the rows of the import with this commit timestamp come after the segment.</summary>
+    public bool IsBeforeImport(ulong commitTs) => To < commitTs || Manifest.Summary.PendingImports.Contains(commitTs);
 }
 
 /// <summary>Reads and writes the files of one log (docs/internals/backup.md). Thread-safe.</summary>

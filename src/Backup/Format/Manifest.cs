@@ -20,6 +20,12 @@ internal sealed record Summary(
     /// <summary>Set in a segment with which a feed has begun anew: its checkpoint before the gap, or 0 if it had none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? GapFrom { get; init; }
+
+    /// <summary>The commit timestamps of the imports whose transactional rows are left out, because they were not committed yet.</summary>
+    public IReadOnlyList<ulong> PendingImports { get; init; } = [];
+
+    /// <summary>The ids of all imports whose ranges a full backup has left out, also those of raw keys.</summary>
+    public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
 }
 
 /// <summary>The part of a manifest that is encrypted if the backup is.</summary>
@@ -85,6 +91,8 @@ internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncryp
         ApiVersion = Summary.ApiMode,
         Scope = Summary.Scope,
         Timestamp = Summary.Timestamp,
+        PendingImports = Summary.PendingImports,
+        OmittedImports = Summary.OmittedImports,
         Keys = Summary.Keys,
         Bytes = Summary.Bytes,
         StoredBytes = Summary.StoredBytes,

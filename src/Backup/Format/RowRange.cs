@@ -3,6 +3,7 @@ using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Rows;
+using TiKvActors.Routing;
 
 namespace TiKvActors.Backup.Format;
 
@@ -37,6 +38,15 @@ internal sealed record RowRange(
         Kind == KeyKind.Raw && Prefix.IsEmpty ? [this, this with { ColumnFamily = "lock" }, this with { ColumnFamily = "write" }] : [this];
 
     public bool Overlaps(RowRange other) => KeyRanges.Overlaps(Start, End, other.Start, other.End);
+
+    /// <summary>Returns the parts that are in other ranges, which don't overlap each other, in key order.</summary>
+    public IEnumerable<RowRange> Within(IEnumerable<RowRange> others) => others.Where(Overlaps)
+        .Select(other => this with { Start = KeyRanges.MaxStart(Start, other.Start), End = KeyRanges.MinEnd(End, other.End) })
+        .OrderBy(part => part.Start, ByteStringOrder.Instance);
+
+    /// <summary>Returns the parts that <see cref="Within"/> leaves.</summary>
+    public IEnumerable<RowRange> Outside(IEnumerable<RowRange> others) =>
+        new Section(this, [.. Within(others).Select(part => new Part(part.Start, part.End, null))]).Gaps();
 
     /// <summary>Returns what is left after a first part with this end; null if nothing is.</summary>
     public RowRange? After(ByteString end) => RegionKeys.CompareEnds(end.Span, End.Span) >= 0 ? null : this with { Start = end };

@@ -18,6 +18,8 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// <summary>Limits a request of tiny rows, each of which takes more room in the log than in the request.</summary>
     private const int MaxBatchRows = 8192;
 
+    private static readonly TimeSpan _keepaliveInterval = TimeSpan.FromSeconds(5);
+
     private readonly ImportRecords _records = new(cluster);
 
     /// <summary>Checks that the ranges are empty, or are those of an interrupted import from the same source.</summary>
@@ -80,11 +82,16 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 
     private async Task<Import> CloseAsync(Import import, ImportPlan plan, CancellationToken cancellation)
     {
+        var writing = new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing };
+        var keepalive = new AdvanceImportRequest { Id = import.Id, State = ImportState.Closing };
         try
         {
-            await _records.CloseAsync(import, cancellation);
-            // A client may have written since the first check.
-            await CheckEmptyAsync(plan.Ranges, import.Id, cancellation);
+            await Concurrently.KeepAliveAsync(async stop =>
+            {
+                await _records.CloseAsync(import, stop);
+                // A client may have written since the first check.
+                writing.HadNoHistory = await CheckEmptyAsync(plan.Ranges, import.Id, stop);
+            }, _keepaliveInterval, () => AdvanceAsync(keepalive, cancellation), cancellation);
         }
         catch (TikvException e) when (e is TargetNotEmptyException or ServerErrorException)
         {
@@ -93,14 +100,15 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         }
 
         // This timestamp is above all reads that the regions have served, and above their safe timestamps.
-        var commitTs = await cluster.TimestampAsync(cancellation);
-        return await AdvanceAsync(
-            new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing, CommitTs = commitTs }, cancellation);
+        writing.CommitTs = await cluster.TimestampAsync(cancellation);
+        return await AdvanceAsync(writing, cancellation);
     }
 
     /// <param name="importId">The import that has closed the ranges; 0 if they are open, so that locks can still be resolved.</param>
-    private async Task CheckEmptyAsync(IReadOnlyList<RowRange> ranges, ulong importId, CancellationToken cancellation)
+    /// <returns>False if a closed range has old versions of deleted keys.</returns>
+    private async Task<bool> CheckEmptyAsync(IReadOnlyList<RowRange> ranges, ulong importId, CancellationToken cancellation)
     {
+        var hasHistory = false;
         foreach (var range in ranges)
         {
             if (range.Kind == KeyKind.Transactional)
@@ -109,10 +117,17 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             var reader = new RowReader(cluster, range, new ExportRowsRequest { Version = now, ImportId = importId, PageBytes = 1 });
             while (reader.Rest is not null)
             {
-                if (await reader.ReadAsync(cancellation) is { Rows.IsEmpty: false } page)
+                var page = await reader.ReadAsync(cancellation);
+                if (!page.Rows.IsEmpty)
                     throw NotEmpty(range, $"there is {KeyText.Brief(new PackedRow(page.Rows.Span).Key)}");
+                // Backups and logs take the range for empty from the import's id on.
+                if (importId != 0 && page.LastWriteTs >= importId)
+                    throw NotEmpty(range, "a transaction has just written");
+                hasHistory |= page.LastWriteTs != 0;
             }
         }
+
+        return !hasHistory;
     }
 
     /// <summary>

@@ -1,6 +1,7 @@
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Protocol;
+using TiKvActors.Routing;
 
 namespace TiKvActors.Backup.Imports;
 
@@ -11,7 +12,26 @@ internal sealed class ImportRecords(BulkClient cluster)
         (await cluster.AskPdAsync<ListImportsResponse>("listing the imports", () => new ListImportsRequest(), cancellation)).Imports;
 
     public async Task<Import?> FindOverlappingAsync(IReadOnlyList<RowRange> ranges, CancellationToken cancellation) =>
-        (await ListAsync(cancellation)).FirstOrDefault(import => import.Ranges.Any(own => ranges.Any(RowRange.Of(own).Overlaps)));
+        (await ListAsync(cancellation)).FirstOrDefault(import => Overlaps(import, ranges));
+
+    /// <summary>Waits until none of some imports is closing or opening its regions, and returns those that are writing.</summary>
+    public async Task<List<Import>> WaitUntilWritingAsync(Func<Import, bool> matters, CancellationToken cancellation)
+    {
+        var call = cluster.Start("waiting for an import", cancellation);
+        while (true)
+        {
+            var imports = (await ListAsync(cancellation)).Where(matters).ToList();
+            if (imports.Find(import => import.State != ImportState.Writing) is not { } changing)
+                return imports;
+            call.Failed(Problem.Other, $"import {changing.Id} ({changing.Description}) is closing or opening its regions");
+            await call.PauseAsync(BackoffKind.NotReady);
+        }
+    }
+
+    public static IEnumerable<RowRange> RangesOf(params IEnumerable<Import> imports) =>
+        imports.SelectMany(import => import.Ranges).Select(RowRange.Of);
+
+    public static bool Overlaps(Import import, IReadOnlyList<RowRange> ranges) => RangesOf(import).Any(own => ranges.Any(own.Overlaps));
 
     public static BackupException InTheWay(Import import) => new(
         $"import {import.Id} ({import.Description}) has closed these keys: let it finish, or undo it by ImportApi.AbortAsync({import.Id})");
@@ -60,6 +80,10 @@ internal sealed class ImportRecords(BulkClient cluster)
 
     private Task FenceAsync(Import import, Fence.Types.Change change, CancellationToken cancellation) => cluster.SendToRegionsAsync(
         change == Fence.Types.Change.Close ? "closing a region" : "opening a region", import.Ranges.Select(RowRange.Of),
-        range => new FenceRegionRequest { Kind = range.Kind, Fence = new Fence { ImportId = import.Id, Change = change } },
+        range => new FenceRegionRequest
+        {
+            Kind = range.Kind,
+            Fence = new Fence { ImportId = import.Id, Change = change, HadNoHistory = import.HadNoHistory },
+        },
         isExclusive: change == Fence.Types.Change.Close, cancellation);
 }

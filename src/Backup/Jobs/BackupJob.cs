@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Rows;
@@ -29,8 +30,6 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         var progress = new BackupProgress(files, summary, content);
         var meter = await CreateMeterAsync(content, cancellation);
         meter.Add(0, summary.Bytes);
-        var regions = content.Sections.ToAsyncEnumerable()
-            .SelectMany(section => cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range)));
         var barrier = BarrierOf(summary, content);
         try
         {
@@ -64,14 +63,53 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             await files.DeleteUnlistedAsync();
         }
 
-        Task CopyAllAsync(CancellationToken stop) => Concurrently.ForEachAsync(regions, BackupFiles.Parallelism, async (next, token) =>
+        async Task CopyAllAsync(CancellationToken stop)
+        {
+            var met = new HashSet<ulong>();
+            while (true)
+            {
+                try
+                {
+                    await LeaveOutImportsAsync(progress, stop);
+                    await CopyGapsAsync(progress, meter, stop);
+                    return;
+                }
+                catch (RegionClosedException e) when (!met.Contains(e.ClosedBy))
+                {
+                    // An import may have begun meanwhile.
+                    met.Add(e.ClosedBy);
+                }
+            }
+        }
+    }
+
+    private async Task LeaveOutImportsAsync(BackupProgress progress, CancellationToken cancellation)
+    {
+        var ranges = progress.Snapshot().Content.Sections.Select(section => section.Range).ToList();
+        var imports = await new ImportRecords(cluster).WaitUntilWritingAsync(i => ImportRecords.Overlaps(i, ranges), cancellation);
+        // A backup of nothing would only make good ones expire.
+        if (imports.Count > 0 && !ranges.Exists(range => range.Outside(ImportRecords.RangesOf(imports)).Any()))
+            throw ImportRecords.InTheWay(imports[0]);
+        foreach (var import in imports)
+        {
+            if (progress.LeaveOut(import))
+                options.OnNotice?.Invoke($"leaving out the keys of the unfinished import {import.Id} ({import.Description})");
+        }
+    }
+
+    private Task CopyGapsAsync(BackupProgress progress, TransferMeter meter, CancellationToken cancellation)
+    {
+        var (summary, content) = progress.Snapshot();
+        var regions = content.Sections.ToAsyncEnumerable()
+            .SelectMany(section => cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range)));
+        return Concurrently.ForEachAsync(regions, BackupFiles.Parallelism, async (next, token) =>
         {
             var restarts = 0;
             for (var rest = next.Range; rest is not null;)
             {
                 if (await TryCopyRegionAsync(rest, summary.Timestamp, meter, token) is { } parts)
                 {
-                    await progress.AddAsync(next.Section, parts, token);
+                    await progress.AddAsync(next.Section, parts, cancellation);
                     (rest, restarts) = (rest.After(parts[^1].End), 0);
                 }
                 else if (++restarts == MaxRestarts)
@@ -79,7 +117,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                     throw new BackupException($"no store could keep a snapshot of a region of {rest} until it was read");
                 }
             }
-        }, stop);
+        }, cancellation);
     }
 
     /// <summary>Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.</summary>

@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Imports;
+using TiKvActors.Protocol;
 using TiKvActors.Routing;
 
 namespace TiKvActors.Backup.Jobs;
@@ -13,7 +15,33 @@ internal sealed class BackupProgress(BackupFiles files, Summary summary, Content
     private readonly Lock _gate = new();
     private readonly Dictionary<RowRange, List<Part>> _parts = content.Sections.ToDictionary(s => s.Range, s => s.Parts.ToList());
     private readonly Stopwatch _watch = Stopwatch.StartNew();
+    private readonly HashSet<ulong> _pendingImports = [.. summary.PendingImports];
+    private readonly HashSet<ulong> _omittedImports = [.. summary.OmittedImports];
     private TimeSpan _nextSave;
+
+    /// <summary>Records the unread ranges of an import that is writing as empty, which they are for clients. No read may run.</summary>
+    /// <returns>False if the import is not in the backup's way.</returns>
+    public bool LeaveOut(Import import)
+    {
+        var isInTheWay = false;
+        lock (_gate)
+        {
+            // A closed region serves reads from before its import.
+            foreach (var section in Snapshot().Content.Sections.Where(s => s.Range.Kind == KeyKind.Raw || import.Id <= summary.Timestamp))
+            {
+                foreach (var closed in section.Gaps().SelectMany(gap => gap.Within(ImportRecords.RangesOf(import))))
+                {
+                    isInTheWay = true;
+                    _parts[section.Range].Add(new Part(closed.Start, closed.End, null));
+                    _omittedImports.Add(import.Id);
+                    if (closed.Kind == KeyKind.Transactional && import.CommitTs <= summary.Timestamp)
+                        _pendingImports.Add(import.CommitTs);
+                }
+            }
+        }
+
+        return isInTheWay;
+    }
 
     public async Task AddAsync(Section section, IEnumerable<Part> parts, CancellationToken cancellation)
     {
@@ -42,7 +70,8 @@ internal sealed class BackupProgress(BackupFiles files, Summary summary, Content
             var current = content with { Sections = [.. sections] };
             var all = current.AllFiles().ToList();
             var (keys, bytes, stored) = (all.Sum(f => f.Rows.Keys), all.Sum(f => f.Rows.Bytes), all.Sum(f => f.StoredBytes));
-            return (summary with { Keys = keys, Bytes = bytes, StoredBytes = stored }, current);
+            var sized = summary with { Keys = keys, Bytes = bytes, StoredBytes = stored };
+            return (sized with { PendingImports = [.. _pendingImports], OmittedImports = [.. _omittedImports] }, current);
         }
     }
 }

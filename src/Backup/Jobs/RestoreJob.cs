@@ -60,6 +60,14 @@ internal sealed class RestoreJob
 
     public async Task<RestoreResult> RestoreAsync(CancellationToken cancellation)
     {
+        foreach (var id in _manifest.Summary.OmittedImports)
+        {
+            var omission = $"backup {_files.Name} lacks the keys of import {id}, which was unfinished";
+            if (_options.Name is null)
+                throw new InvalidRequestException($"{omission}: give the name of this backup, or of an earlier one");
+            _options.OnNotice?.Invoke(omission);
+        }
+
         var job = new ImportJob(_cluster, _options);
         var parts = _sections
             .SelectMany(s => s.Parts.Where(p => p.File is not null).Select(p => (Range: s.RangeOf(p), File: p.File!))).ToList();

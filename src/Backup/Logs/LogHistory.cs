@@ -30,8 +30,19 @@ internal sealed record LogHistory(
         && backup.IsEncrypted == log.IsEncrypted && BackupPlan.Covers(backup.Scope, log.Summary.Scope);
 
     /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
-    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) =>
-        Backups.Where(backup => Suits(backup) && backup.Timestamp >= time.From && backup.Timestamp <= time.To);
+    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) => Backups.Where(backup =>
+        Suits(backup) && ReplayStartOf(backup) >= time.From && backup.Timestamp <= time.To
+        && backup.PendingImports.All(
+            commitTs => time.From < commitTs || Segments.Any(s => s.To >= time.From && s.IsBeforeImport(commitTs))));
+
+    /// <summary>
+    /// Returns the timestamp after which a backup needs the log. That is before its own if the log has rows there of an import that
+    /// the backup has left out.
+    /// </summary>
+    public ulong ReplayStartOf(BackupInfo backup) => backup.PendingImports
+        .SelectMany(commitTs => Segments.Where(s => !s.IsBeforeImport(commitTs))
+            .Select(s => Math.Max(s.Manifest.Summary.Timestamp, commitTs - 1)))
+        .Append(backup.Timestamp).Min();
 
     /// <summary>Returns the newest backup from which the log leads to a timestamp; null if there is none.</summary>
     public BackupInfo? FindBase(ulong timestamp) =>

@@ -46,9 +46,9 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
             Task? keeping = null;
             try
             {
-                await foreach (var checkpoint in WriteAsync(keys, gapReason is null ? _progress.Checkpoint : 0, cancellation))
+                await foreach (var (checkpoint, imports) in WriteAsync(keys, gapReason is null ? _progress.Checkpoint : 0, cancellation))
                 {
-                    NoteCheckpoint(checkpoint, isFirst: keeping is null, gapReason);
+                    NoteCheckpoint(checkpoint, imports, isFirst: keeping is null, gapReason);
                     if ((keeping ??= KeepAsync(stop.Token)).IsCompleted)
                         await keeping;
                 }
@@ -84,37 +84,74 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
 
     /// <summary>Writes the log, and returns its checkpoints.</summary>
     /// <param name="from">0 for the present.</param>
-    private async IAsyncEnumerable<ulong> WriteAsync(
+    private async IAsyncEnumerable<(ulong Checkpoint, List<Import> Pending)> WriteAsync(
         WatchedKeys keys, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        var (writer, written) = (default(LogWriter), default(Stopwatch));
-        ulong? gapFrom = from == 0 ? _progress.Checkpoint : null;
-        // A log may have a change twice, so the watch needs no memory for preventing that.
-        var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from), MaxBufferBytes = 0 };
-        await foreach (var update in cluster.WatchAsync(keys, options, cancellation))
+        while (true)
         {
-            if (update.Kind == UpdateKind.Waiting)
+            var imports = new PendingImports(cluster, keys);
+            await foreach (var checkpoint in WatchAsync(imports, from, cancellation))
             {
-                Report(progress => progress.WaitingFor = update.WaitingFor);
-                continue;
+                from = checkpoint;
+                yield return (checkpoint, imports.All);
             }
 
-            var mark = update.Cursor!.Value.Timestamp;
-            writer ??= new LogWriter(_log, from == 0 ? mark : from, (ulong)TimestampLayout.Compose((long)Period.TotalMilliseconds, 0));
-            await writer.AppendAsync(update.Changes, cancellation);
-            if (update.Kind != UpdateKind.Progress
-                || (written?.Elapsed < _checkpointInterval && _progress.RestorableFrom <= _progress.Checkpoint))
-                continue;
-            written = Stopwatch.StartNew();
-            var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
-            await writer.CheckpointAsync(mark, summary with { GapFrom = gapFrom }, content, cancellation);
-            yield return mark;
+            await _log.Rows.DeleteUnlistedAsync();
         }
     }
 
-    private void NoteCheckpoint(ulong checkpoint, bool isFirst, string? gapReason) => Report(progress =>
+    /// <summary>Writes the log until the pending imports change, and returns its checkpoints.</summary>
+    private async IAsyncEnumerable<ulong> WatchAsync(
+        PendingImports imports, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        var writer = from == 0 ? null : NewWriter(from);
+        if (writer is null)
+            await imports.BeginAsync(cancellation);
+        else
+            await imports.ResumeAsync(from, _progress.PendingImports, writer, cancellation);
+        Stopwatch? written = null;
+        ulong? gapFrom = from == 0 ? _progress.Checkpoint : null;
+        // A log may have a change twice, so the watch needs no memory for preventing that.
+        var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from), MaxBufferBytes = 0 };
+        await foreach (var update in cluster.WatchAsync(imports.KeysToWatch, options, cancellation))
+        {
+            var isWaiting = update.Kind == UpdateKind.Waiting;
+            if (isWaiting)
+                Report(progress => progress.WaitingFor = update.WaitingFor);
+            if (isWaiting && writer is null)
+                continue;
+
+            var mark = update.Cursor!.Value.Timestamp;
+            writer ??= NewWriter(mark);
+            await writer.AppendAsync(update.Changes, cancellation);
+            var isEarly = written?.Elapsed < _checkpointInterval && _progress.RestorableFrom <= _progress.Checkpoint;
+            var isDue = update.Kind == UpdateKind.Progress && !isEarly;
+            if (!isDue && !isWaiting)
+                continue;
+            var change = await imports.CheckAsync(mark, cancellation);
+            // A log must begin with all pending imports, and a checkpoint must cover the rows of those that have ended.
+            var hasAdvanced = from == 0 ? written is not null : mark > from;
+            if (change == PendingImports.Change.Ended || (change == PendingImports.Change.Begun && !hasAdvanced))
+                yield break;
+            if (!isDue && change == PendingImports.Change.None)
+                continue;
+            written = Stopwatch.StartNew();
+            var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
+            summary = summary with { GapFrom = gapFrom, PendingImports = imports.All.ConvertAll(import => import.CommitTs) };
+            await writer.CheckpointAsync(mark, summary, content, cancellation);
+            yield return mark;
+            if (change == PendingImports.Change.Begun)
+                yield break;
+        }
+    }
+
+    private LogWriter NewWriter(ulong from) => new(_log, from, (ulong)TimestampLayout.Compose((long)Period.TotalMilliseconds, 0));
+
+    private void NoteCheckpoint(ulong checkpoint, List<Import> imports, bool isFirst, string? gapReason) => Report(progress =>
     {
         (progress.Checkpoint, progress.WaitingFor) = (checkpoint, "");
+        progress.PendingImports.Clear();
+        progress.PendingImports.AddRange(imports);
         if (isFirst)
             progress.Error = "";
         if (isFirst && gapReason is not null)

@@ -27,7 +27,9 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
         {
             foreach (var abandoned in own.Where(b => b.State == BackupState.Unfinished && b.Timestamp < current.From))
                 await location.DeleteAsync(abandoned.Name, cancellation);
-            await DeleteExpiredAsync(own, segments, oldest, cancellation);
+            // An unfinished restore may need what has expired.
+            if (segments[^1].Manifest.Summary.PendingImports.Count == 0)
+                await DeleteExpiredAsync(own, segments, oldest, cancellation);
         }
         finally
         {
@@ -49,7 +51,7 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
             await location.DeleteAsync(expired.Name, cancellation);
         }
 
-        await log.TrimAsync(segments, first.Timestamp, cancellation);
+        await log.TrimAsync(segments, new LogHistory(log.Name, segments, [], []).ReplayStartOf(first), cancellation);
 
         // Only its name tells the time of a backup that cannot be read.
         bool IsExpired(BackupInfo backup) =>

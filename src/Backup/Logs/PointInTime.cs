@@ -19,15 +19,16 @@ internal static class PointInTime
         var (full, log) = (location.FilesOf(backup.Name, options.Key), location.LogOf(name, options.Key));
         var (_, saved) = await full.ReadCompleteAsync(cancellation);
         var all = (await log.ReadSegmentsAsync(cancellation)).Segments;
-        var segments = all.FindAll(s => s.To >= backup.Timestamp && s.From <= timestamp);
+        var start = new LogHistory(name, all, [], []).ReplayStartOf(backup);
+        var segments = all.FindAll(s => s.To >= start && s.From <= timestamp);
         if (new LogHistory(name, segments, [], [backup]).FindBase(timestamp) is null)
             throw new BackupNotFoundException($"a part of log {log} has just been deleted");
 
         var folder = options.TemporaryFolder ?? Path.GetTempPath();
         try
         {
-            using var changes = new LastChanges(backup.Timestamp, timestamp, folder);
-            await ReadAsync(log, log.DataFilesOf(segments, backup.Timestamp), changes, options.Progress, cancellation);
+            using var changes = new LastChanges(start, timestamp, folder);
+            await ReadAsync(log, log.DataFilesOf(segments, start), changes, options.Progress, cancellation);
             using var replayed = new ReplayedBackup(full, timestamp, changes, folder);
             var last = segments.First(segment => segment.To >= timestamp).Manifest;
             var ranges = last.Content!.Sections.Select(s => s.Range)

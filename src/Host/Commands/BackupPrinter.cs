@@ -40,6 +40,8 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             output.Line($"of         {backup.Scope} (cluster {backup.ClusterId}, API mode {ModeOf(backup)})");
             output.Line($"time       {TimeOf(backup)} (timestamp {backup.Timestamp})");
             output.Line($"size       {Number(backup.Keys)} keys, {Sizes.Text(backup.Bytes)}; stored in {StoredOf(backup)}");
+            foreach (var id in backup.OmittedImports)
+                output.Line($"without    the keys of import {id}, which was unfinished");
             if (backup.Settings.Count > 0)
                 output.Line($"settings   {string.Join(", ", backup.Settings.Select(s => $"{s.Key} = {s.Value}"))}");
             if (backup.PlacementRules.Count > 0)

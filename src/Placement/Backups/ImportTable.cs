@@ -17,6 +17,9 @@ internal sealed class ImportTable
     /// <summary>How long a client has to end its import once that is decided, and how often PD tries afterwards.</summary>
     private const long FinishMillis = 10_000;
 
+    /// <summary>How long an import may be closing without a keepalive. It has written nothing, but holds backups and logs up.</summary>
+    private const long ClosingMillis = 30_000;
+
     private readonly SortedDictionary<ulong, Import> _imports = [];
     private long _nextFinish;
 
@@ -79,6 +82,10 @@ internal sealed class ImportTable
                 return;
             case (ImportState.Closing, ImportState.Writing):
                 changed.CommitTs = request.CommitTs;
+                changed.HadNoHistory = request.HadNoHistory;
+                break;
+            case (ImportState.Closing, ImportState.Closing):
+                changed.ChangedAt = call.Wall;
                 break;
             case (ImportState.Writing, ImportState.Writing or ImportState.Committed):
                 changed.DonePieces = Math.Max(import.DonePieces, request.DonePieces);
@@ -108,12 +115,12 @@ internal sealed class ImportTable
         call.Fail(ErrorType.InvalidValue, $"import {import.Id} cannot end before it is committed or aborted");
     }
 
-    /// <summary>Returns orders for the imports that are committed or aborted, but that their client has not ended.</summary>
+    /// <summary>Returns orders for the imports that their client has left, except those that have rows to resume with.</summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
         if (wall < _nextFinish)
             return [];
-        var orders = All.Where(i => IsDecided(i) && wall - i.ChangedAt >= FinishMillis).Select(i => new FinishImport(i)).ToList();
+        var orders = All.Where(i => IsAbandoned(i, wall)).Select(i => new FinishImport(i)).ToList();
         if (orders.Count > 0)
             _nextFinish = wall + FinishMillis;
         return orders;
@@ -133,6 +140,9 @@ internal sealed class ImportTable
         call.Response.Import = import;
         call.Events.Add(new ImportChanged { Id = import.Id, Import = import });
     }
+
+    private static bool IsAbandoned(Import import, long wall) =>
+        import.State != ImportState.Writing && wall - import.ChangedAt >= (IsDecided(import) ? FinishMillis : ClosingMillis);
 
     private static bool IsDecided(Import import) => import.State is ImportState.Committed or ImportState.Aborted;
 

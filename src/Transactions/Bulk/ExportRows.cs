@@ -7,7 +7,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
 using TiKvActors.Transactions.Reads;
 
 namespace TiKvActors.Transactions.Bulk;
@@ -81,7 +83,18 @@ internal sealed class ExportRows(ExportRowsRequest request, TimeSpan deadline, R
             return new ExportRowsResponse { Error = new KeyError { Abort = BelowSafePoint.Describe(request.Version, safePoint) } };
         var response = page.ReadTransactional(snapshot);
         response.ErasedAt = region.ErasedAt;
+        if (request.ImportId != 0 && !request.ChecksumOnly)
+            response.LastWriteTs = FindLastWrite(snapshot, RegionKeyOf(response.EndKey, request.Kind, Scope.Mode));
         return response;
+    }
+
+    private ulong FindLastWrite(IDataSnapshot snapshot, ByteString end)
+    {
+        using var cursor = snapshot.OpenCursor(ColumnFamily.Write, _start.Span, end.Span, fillCache: false);
+        var last = 0ul;
+        for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
+            last = Math.Max(last, MvccKeys.TimestampOf(cursor.Key));
+        return last;
     }
 
     private static ByteString RegionKeyOf(ByteString key, KeyKind kind, APIVersion mode) =>

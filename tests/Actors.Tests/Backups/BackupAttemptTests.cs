@@ -44,6 +44,15 @@ public sealed class BackupAttemptTests
         Assert.EndsWith("was not deleted: access denied", outcome.Error);
     }
 
+    [Fact]
+    public async Task Backup_without_the_keys_of_a_restore_does_not_replace_the_one_that_has_them()
+    {
+        var partial = new StoredBackup(_order.Name, IsComplete: true, OmitsImports: true);
+        _location.Backups.AddRange([partial with { Name = _order.Series.NameAt(0) }, partial]);
+        await RunAsync();
+        Assert.Equal([_good, partial], _location.Backups);
+    }
+
     private Task<BackupRun> RunAsync() => new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
 
     private sealed class MemoryLocation : IBackupClient

@@ -84,6 +84,16 @@ public sealed class ImportTests
         Assert.Empty(OrdersAfter(10));
     }
 
+    [Fact]
+    public void PD_ends_a_closing_import_that_sends_no_keepalive()
+    {
+        Begin(1, "a", "b");
+        Assert.Empty(OrdersAfter(29));
+        var order = new FinishImport(Advance(Closing).Import);
+        Assert.Empty(OrdersAfter(29));
+        Assert.Equal([order], OrdersAfter(1));
+    }
+
     private IReadOnlyList<BackupOrder> OrdersAfter(int seconds)
     {
         _pd.Time += TimeSpan.FromSeconds(seconds);
