@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Event;
 using TiKvActors.Monitoring.History;
+using TiKvActors.Regions;
 
 namespace TiKvActors.Actors;
 
@@ -12,6 +13,9 @@ namespace TiKvActors.Actors;
 public sealed class NodeRecords : Setup, IExtension
 {
     internal long StartedMillis { get; } = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>The time by which values expire on this node, and which PD's timestamps follow.</summary>
+    internal AgreedTime Time { get; } = new(TimeProvider.System);
 
     internal NodeHistory History { get; } = new();
 

@@ -25,6 +25,7 @@ internal sealed class MetaClient : IExtension
         var self = $"{system.Provider.DefaultAddress.Host}:{system.Provider.DefaultAddress.Port}";
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
         _askTimeout = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
+        Clock = new MonotonicClock(NodeRecords.Get(system).Time);
         PdJournal = new JournalWatch(() => Clock.Now);
         _cache = new MemberCache(settings.Members, settings.DataDirectory, LiveLog.Of(system, typeof(MemberCache)));
         if (settings.DataDirectory.Length == 0)
@@ -36,7 +37,7 @@ internal sealed class MetaClient : IExtension
     public NodeIdentity Identity { get; } = new();
 
     /// <summary>The clock of <see cref="PdJournal"/>, and of PD on this node.</summary>
-    public MonotonicClock Clock { get; } = new(TimeProvider.System);
+    public MonotonicClock Clock { get; }
 
     /// <summary>What this node's member of the group knows about PD's journal.</summary>
     public JournalWatch PdJournal { get; }

@@ -88,7 +88,7 @@ public sealed class TikvExtension : IExtension
         if (system.Provider is IClusterActorRefProvider && Settings.Meta.Members.Count > 0)
             Membership = TikvMembership.Get(system);
         NodeConnections.Get(system);
-        Root = system.ActorOf(TikvNode.Props(Settings, this, new MonotonicClock(TimeProvider.System)), "tikv");
+        Root = system.ActorOf(TikvNode.Props(Settings, this, new MonotonicClock(NodeRecords.Get(system).Time)), "tikv");
         PublishMetrics(metrics, system);
     }
 

@@ -104,6 +104,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Context.ActorOf(NodeMonitor.Props(_extension), NodePaths.MonitorName);
         if (_extension.Membership is not null)
             Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
+        if (Context.System.Settings.HasCluster)
+            Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
         _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
         _log.BudgetChosen(_settings);
         Context.ActorOf(ResourceLog.Props(), "resources");

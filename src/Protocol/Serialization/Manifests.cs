@@ -283,6 +283,8 @@ public static class Manifests
 
         ("nR", NodeReportRequest.Descriptor),
         ("nRr", NodeReport.Descriptor),
+        ("nCK", ClockRequest.Descriptor),
+        ("nCKr", ClockResponse.Descriptor),
         ("nL", SetLogLevelRequest.Descriptor),
         ("nLr", SetLogLevelResponse.Descriptor),
 
