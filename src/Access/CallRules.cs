@@ -34,7 +34,7 @@ internal static class CallRules
             "GetRegion", "GetPrevRegion", "GetRegionByID", "QueryRegion", "ScanRegions", "BatchScanRegions", "GetGCSafePoint", "GetGCState",
             "SetGCBarrier", "DeleteGCBarrier", "UpdateServiceGCSafePoint", "GetExternalTimestamp", "LoadGlobalConfig", "WatchGlobalConfig"),
         .. Rules(_user, Keyspace, "LoadKeyspace", "GetAllKeyspaces"),
-        .. Rules(_user, Administration, "GetClusterIdentity"),
+        .. Rules(_user, Administration, "GetClusterIdentity", "GetTimeline"),
         .. Rules(_user, "tikvpb.Tikv", "GetStoreSafeTS"),
         .. Rules(_user, "etcdserverpb.Cluster", "MemberList"),
         .. Rules(_user, "meta_storagepb.MetaStorage", "Get", "Watch"),
@@ -71,6 +71,7 @@ internal static class CallRules
     public static CallRule Of(string method, object? request) => request switch
     {
         MetaMembersRequest { List: not null } => _monitor,
+        GetTimelineRequest { Marks: true } => _admin,
         RangeRequest range when SavedSafePoint.IsReadBy(range) => _user,
         PutRequest put when SavedSafePoint.IsWrittenBy(put) => _change,
         _ => _all.GetValueOrDefault(method),

@@ -69,7 +69,7 @@ public sealed class BackupApi
     /// </summary>
     /// <param name="start">The first key. Empty: no limit.</param>
     /// <param name="end">The exclusive end. Empty: no limit.</param>
-    /// <param name="timestamp">A timestamp of the cluster, or milliseconds since 1970 UTC shifted left by 18 bits.</param>
+    /// <param name="timestamp">A timestamp of the cluster. <see cref="ClusterClock"/> finds that of a time of day.</param>
     /// <returns>The timestamp with which another flashback undoes this one.</returns>
     /// <exception cref="InvalidRequestException">The range is empty or inverted, or the timestamp is in the future.</exception>
     /// <exception cref="SnapshotTooOldException">The versions of that time are gone. Nothing has changed.</exception>
@@ -93,7 +93,7 @@ public sealed class BackupApi
         ArgumentNullException.ThrowIfNull(location);
         return BulkClient.RunAsync(_client, async cluster =>
         {
-            if (options.ToTimestamp is not null)
+            if (options.ToTimestamp is not null || options.ToTime is not null)
                 return await PointInTime.UseAsync(location, options, RunJobAsync, cancellation);
             var files = await location.FindAsync(options.Name, options.Key, cancellation);
             if (options.Name is null)

@@ -40,8 +40,8 @@ public sealed class BackupInfo
     /// <summary>The timestamp at which transactional keys were read. Raw keys were read after it, one region at a time.</summary>
     public ulong Timestamp { get; init; }
 
-    /// <summary>The time of <see cref="Timestamp"/>.</summary>
-    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)Timestamp));
+    /// <summary>The time of day of <see cref="Timestamp"/>.</summary>
+    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)Timestamp) - LeadMillis);
 
     /// <summary>The number of keys.</summary>
     public long Keys { get; init; }
@@ -69,6 +69,10 @@ public sealed class BackupInfo
 
     /// <inheritdoc cref="Format.Summary.PendingImports"/>
     internal IReadOnlyList<ulong> PendingImports { get; init; } = [];
+
+    internal TimelineMark? Mark { get; init; }
+
+    internal long LeadMillis { get; init; }
 }
 
 /// <summary>The raw or the transactional keys of one range.</summary>

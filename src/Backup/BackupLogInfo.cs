@@ -1,3 +1,6 @@
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+
 namespace TiKvActors.Backup;
 
 /// <summary>Describes the log that a feed has written.</summary>
@@ -15,10 +18,24 @@ public sealed record BackupLogInfo(
 /// <param name="To">The last timestamp.</param>
 public readonly record struct RestoreWindow(ulong From, ulong To)
 {
-    /// <summary>Returns the first and the last whole millisecond of the window, in UTC.</summary>
-    public override string ToString() =>
-        $"{TimeOf(Math.Min(To, From + (ulong)Protocol.TimestampLayout.Compose(1, 0) - 1))} to {TimeOf(To)}";
+    private long FromLead { get; init; }
 
-    internal static string TimeOf(ulong timestamp) =>
-        Client.WatchCursor.At(timestamp).Time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", System.Globalization.CultureInfo.InvariantCulture);
+    private long ToLead { get; init; }
+
+    /// <summary>Returns the times of day of the first and the last whole millisecond of the window, in UTC.</summary>
+    public override string ToString()
+    {
+        var first = TimestampLayout.Physical((long)Math.Min(To, From + Timeline.FirstTimestampOf(1) - 1));
+        return $"{Timeline.TextOf(first - FromLead)} to {Timeline.TextOf(TimestampLayout.Physical((long)To) - ToLead)}";
+    }
+
+    /// <summary>Returns the same text for a window that was made of a cluster's timestamps, and not read from a log.</summary>
+    public string ToString(ClusterClock clock)
+    {
+        ArgumentNullException.ThrowIfNull(clock);
+        return Of(From, To, clock.Timeline).ToString();
+    }
+
+    internal static RestoreWindow Of(ulong from, ulong to, Timeline timeline) =>
+        new(from, to) { FromLead = timeline.LeadAt(from), ToLead = timeline.LeadAt(to) };
 }

@@ -91,11 +91,16 @@ public sealed record RestoreOptions : TransferOptions
     public bool WithSettings { get; init; }
 
     /// <summary>
-    /// Takes the transactional keys as they were at this timestamp, from a log and the newest full backup before it. Milliseconds since
-    /// 1970 UTC shifted left by 18 bits will do, and <see cref="ulong.MaxValue"/> is the end of the log. <see cref="Name"/> may then name
-    /// the log or the full backup.
+    /// Takes the transactional keys as they were at this timestamp, from a log and the newest full backup before it.
+    /// <see cref="ulong.MaxValue"/> is the end of the log. <see cref="Name"/> may then name the log or the full backup.
     /// </summary>
     public ulong? ToTimestamp { get; init; }
+
+    /// <summary>
+    /// A time of day instead of <see cref="ToTimestamp"/>, by the clock of the cluster that has written the log. The restore is refused if
+    /// the moment is not certain.
+    /// </summary>
+    public DateTimeOffset? ToTime { get; init; }
 
     /// <summary>The folder in which a log is sorted. It needs room for twice the changes. By default, the system's.</summary>
     public string? TemporaryFolder { get; init; }

@@ -2,6 +2,7 @@ using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Transport;
 using TiKvActors.Client.Watches;
+using TiKvActors.Routing;
 
 namespace TiKvActors.Client;
 
@@ -90,6 +91,13 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     {
         await Cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
         return (TikvApiVersion)Cluster.Keys.ApiVersion;
+    }
+
+    /// <summary>Reads the cluster's clock, which converts between timestamps and times of day.</summary>
+    public async Task<ClusterClock> GetClockAsync(CancellationToken cancellationToken = default)
+    {
+        var call = await Cluster.StartAsync(new Operation("reading the clock"), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        return await Cluster.Timeline.GetClockAsync(call).ConfigureAwait(false);
     }
 
     /// <summary>

@@ -55,8 +55,9 @@ public sealed class ClusterNotReadyException(string message, Exception? inner = 
 public class UndeterminedException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>
-/// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, or the cursor is from
-/// another cluster. Forget what the watch has delivered, and begin again with <see cref="WatchOptions.CurrentValues"/>.
+/// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, the cursor is from
+/// another cluster, or the cluster was set back. Forget what the watch has delivered, and begin again with
+/// <see cref="WatchOptions.CurrentValues"/>.
 /// </summary>
 public sealed class HistoryLostException(string message) : TikvException(message)
 {

@@ -1,5 +1,4 @@
 using System.Globalization;
-using TiKvActors.Protocol;
 
 namespace TiKvActors.Client;
 
@@ -12,21 +11,20 @@ public readonly record struct WatchCursor
     /// <summary>The commit timestamp up to which changes were delivered.</summary>
     public ulong Timestamp { get; }
 
-    /// <summary>The time of <see cref="Timestamp"/>, by PD's clock.</summary>
-    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)Timestamp));
-
     /// <summary>0 if the cursor fits any cluster.</summary>
     internal ulong ClusterId { get; }
 
     /// <summary>Transactions can share a commit timestamp. If not 0, only those that began up to this timestamp were delivered.</summary>
     internal ulong StartTimestamp { get; }
 
-    /// <summary>Returns the place after all commits up to a timestamp, such as that of a snapshot.</summary>
-    public static WatchCursor At(ulong timestamp) => new(0, timestamp, 0);
+    /// <summary>The era of the cluster's timeline in which the watch ran; 0 if that is not known.</summary>
+    internal ulong Era { get; init; }
 
-    /// <summary>Returns the place before the commits from a time on, by PD's clock.</summary>
-    public static WatchCursor At(DateTimeOffset time) =>
-        At((ulong)TimestampLayout.Compose(Math.Clamp(time.ToUnixTimeMilliseconds(), 1, TimestampLayout.PhysicalCount - 1), 0) - 1);
+    /// <summary>The highest commit timestamp of the changes that were delivered; 0 if there is none.</summary>
+    internal ulong LastCommit { get; init; }
+
+    /// <summary>Returns the place after all commits up to a timestamp: that of a snapshot, or from a <see cref="ClusterClock"/>.</summary>
+    public static WatchCursor At(ulong timestamp) => new(0, timestamp, 0);
 
     /// <summary>Reads the result of <see cref="ToString"/>.</summary>
     /// <exception cref="FormatException">The text is something else.</exception>
@@ -40,10 +38,13 @@ public readonly record struct WatchCursor
         var numbers = Array.ConvertAll(
             (text ?? "").Split('.'),
             part => ulong.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var n) ? n : (ulong?)null);
+        if (numbers.Length == 3)
+            numbers = [numbers[0], numbers[1], 0, 0, numbers[2]];
         // The cluster comes last, so that a text that was cut short is refused.
-        if (numbers is [{ } commit and <= long.MaxValue, { } start, { } cluster] && start <= commit)
+        if (numbers is [{ } commit and <= long.MaxValue, { } start, { } era, { } last and <= long.MaxValue, { } cluster]
+            && start <= commit)
         {
-            cursor = new WatchCursor(cluster, commit, start);
+            cursor = new WatchCursor(cluster, commit, start) { Era = era, LastCommit = last };
             return true;
         }
 
@@ -51,6 +52,8 @@ public readonly record struct WatchCursor
         return false;
     }
 
-    /// <summary>Returns the cursor as three numbers with dots between them.</summary>
-    public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{ClusterId}");
+    /// <summary>Returns the cursor as numbers with dots between them.</summary>
+    public override string ToString() => Era == 0
+        ? string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{ClusterId}")
+        : string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{Era}.{LastCommit}.{ClusterId}");
 }

@@ -1,4 +1,3 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Metapb;
 
@@ -17,11 +16,8 @@ internal static class FeedErrors
 
     public static Error Busy(string reason) => new() { ServerIsBusy = new() { Reason = reason } };
 
-    public static Error Collected(ulong safePoint)
-    {
-        var time = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)safePoint));
-        return new() { HistoryLost = $"old versions were removed up to {time:u} (timestamp {safePoint}, the region's safe point)" };
-    }
+    public static Error Collected(ulong safePoint) =>
+        new() { HistoryLost = $"old versions were removed up to timestamp {safePoint}, the region's safe point" };
 
     public static Error Erased(ulong timestamp) =>
         new() { HistoryLost = $"a range of keys was deleted with all its versions at timestamp {timestamp}" };

@@ -91,6 +91,7 @@ internal sealed class PdState
         _config = config;
         _cluster = new ClusterInfo(config.InitialStores, Founding.ModeOf(config), config.ClientUrl);
         _incarnations = new Incarnations(self, config.Address);
+        Timeline = new TimelineTable(_incarnations);
         _ids = new IdAllocator(config.IdWindow);
         _members = new PdMembers(metaMembers ?? (() => []), config.Address, config.ClientUrl);
         On<GetMembersRequest, GetMembersResponse>(Needs.Serving, _members.List);
@@ -98,6 +99,7 @@ internal sealed class PdState
         On<IsBootstrappedRequest, IsBootstrappedResponse>(Needs.ClusterId, _cluster.GetBootstrapped);
         On<ChooseKeyKindRequest, ChooseKeyKindResponse>(Needs.Bootstrap, _cluster.ChooseKeyKind);
         On<AllocIDRequest, AllocIDResponse>(Needs.ClusterId, _ids.Allocate);
+        On<GetTimelineRequest, GetTimelineResponse>(Needs.ClusterId, Timeline.Get);
 
         _stores = new StoreTable(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
         _replicas = new ReplicaCount(_cluster, _stores);
@@ -128,7 +130,7 @@ internal sealed class PdState
         On<ListSchedulersRequest, ListSchedulersResponse>(Needs.Bootstrap, schedulers.List);
         On<ChangeSchedulerRequest, ChangeSchedulerResponse>(Needs.Bootstrap, schedulers.Change);
 
-        _verifier = new RegionVerifier(_cluster, _stores, Regions, _health, _controller);
+        _verifier = new RegionVerifier(_cluster, _stores, Regions, _health, _controller, Timeline);
         _verifications = new VerificationPatrol(views, _verifier);
         var replacement = new ReplicaReplacement(_stores, Regions, _health, _controller);
         On<VerifyRegionRequest, VerifyRegionResponse>(Needs.Bootstrap, _verifier.Verify);
@@ -196,7 +198,7 @@ internal sealed class PdState
         On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
         On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
 
-        _backups = new BackupScheduler(_cluster, _keyspaces);
+        _backups = new BackupScheduler(_cluster, _keyspaces, Timeline);
         On<AddBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Add);
         On<ChangeBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Update);
         On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(Needs.Bootstrap, _backups.List);
@@ -229,6 +231,8 @@ internal sealed class PdState
     public uint ClusterVersion => _versions.Version;
 
     public RegionTable Regions { get; } = new();
+
+    public TimelineTable Timeline { get; }
 
     public IEnumerable<Store> Stores => _stores.All;
 
@@ -375,7 +379,7 @@ internal sealed class PdState
         Timestamp = new Timestamp { Physical = TimestampLayout.Physical(highest), Logical = TimestampLayout.Logical(highest) },
     };
 
-    public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) => _incarnations.ExtendTimestamps(end, lease);
+    public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) => Timeline.AddTo(_incarnations.ExtendTimestamps(end, lease));
 
     /// <inheritdoc cref="GcPlanner.NoteTimestamps"/>
     public void NoteTimestamps(TsoRequest request, long wall) => _gc.NoteTimestamps(request, wall);
@@ -435,14 +439,23 @@ internal sealed class PdState
                 break;
             case IncarnationStarted started:
                 _incarnations.Newest = started;
+                Timeline.Apply(started);
                 if (_incarnations.IsSelf(started))
                     BeginServing();
                 break;
             case TimestampWindowExtended extended:
                 _incarnations.TimestampWindow = extended;
+                Timeline.Apply(extended);
                 break;
             case IncarnationReleased released:
                 _incarnations.Apply(released);
+                Timeline.ApplyRelease();
+                break;
+            case TimelineMarked:
+                Timeline.ApplyMark();
+                break;
+            case WritesLost:
+                Timeline.ApplyLoss();
                 break;
             case IdWindowExtended extended:
                 _ids.WindowEnd = extended.End;
@@ -524,6 +537,7 @@ internal sealed class PdState
         ClusterVersion = _versions.Last,
         Incarnation = _incarnations.Newest,
         TimestampWindow = _incarnations.TimestampWindow,
+        Timeline = Timeline.Saved.Clone(),
         IdWindowEnd = _ids.WindowEnd,
         MemberUrls = { _members.ReportedUrls },
         Stores = { _stores.All },
@@ -547,6 +561,7 @@ internal sealed class PdState
     {
         (_cluster.Identity, _cluster.FirstRegion, _cluster.KeyKind) = (snapshot.Identity, snapshot.FirstRegion, snapshot.KeyKind);
         (_incarnations.Newest, _incarnations.TimestampWindow) = (snapshot.Incarnation, snapshot.TimestampWindow);
+        Timeline.Saved = snapshot.Timeline?.Clone() ?? new Timeline();
         _ids.WindowEnd = snapshot.IdWindowEnd;
         _versions.Apply(snapshot.ClusterVersion);
         foreach (var member in snapshot.MemberUrls)

@@ -51,6 +51,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// <param name="Last">The highest of <paramref name="Count"/> consecutive timestamps.</param>
     public readonly record struct Answer(TCaller Caller, uint Count, long Last);
 
+    /// <inheritdoc cref="_next"/>
+    public long Next => _next;
+
     /// <summary>The time from which <see cref="Prepare"/> issues timestamps.</summary>
     public TimeSpan ServesFrom { get; private set; } = TimeSpan.MaxValue;
 

@@ -130,6 +130,10 @@ public sealed partial class RaiseTimestampsRequest : IPdRequest;
 
 public sealed partial class RaiseTimestampsResponse : IPdResponse;
 
+public sealed partial class GetTimelineRequest : IPdRequest;
+
+public sealed partial class GetTimelineResponse : IPdResponse;
+
 public sealed partial class AddBackupScheduleRequest : IPdRequest;
 
 public sealed partial class BackupScheduleResponse : IPdResponse;

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using TiKvActors.Client;
 using TiKvActors.Host.Tests;
 using TiKvActors.Protocol;
 using Xunit.Abstractions;
@@ -10,7 +11,7 @@ namespace TiKvActors.Faults;
 public sealed class ServerFaultTests(ITestOutputHelper print)
 {
     [GccFact]
-    public async Task Timestamps_stay_in_order_when_the_clock_of_the_PD_node_jumps()
+    public async Task Timestamps_stay_in_order_when_all_clocks_jump()
     {
         using var folder = new TemporaryDirectory();
         var clocks = Enumerable.Range(0, 3).Select(n => new ClockShift(folder.File($"clock-{n}"))).ToArray();
@@ -20,9 +21,11 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         var order = new TimestampOrder();
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints, order);
         var pd = cluster.NodeAt((await cluster.ShowAsync(0)).Pd);
+        await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         foreach (var hours in new[] { -1, 1, 0, 2 })
         {
-            clocks[pd].Set(TimeSpan.FromHours(hours));
+            Array.ForEach(clocks, clock => clock.Set(TimeSpan.FromHours(hours)));
+            await Eventually.TrueAsync(() => IsAheadByAsync(hours), "PD believes the clocks");
             await load.ProgressAsync();
         }
 
@@ -33,7 +36,8 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
 
         // PD's clock is corrected, so it is now behind the issued timestamps. New timestamps must still advance,
         // because locks expire by them.
-        clocks[pd].Set(TimeSpan.Zero);
+        Array.ForEach(clocks, clock => clock.Set(TimeSpan.Zero));
+        await Eventually.TrueAsync(() => IsAheadByAsync(0), "PD believes the clocks");
         var reached = TimestampLayout.Physical((long)order.Greatest);
         await Eventually.TrueAsync(() => TimestampLayout.Physical((long)order.Greatest) > reached + 5_000, "time goes on");
         Assert.Contains("TKA414", cluster[pd].Output, StringComparison.Ordinal);
@@ -48,6 +52,9 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         Assert.Equal(0, await cluster[cluster.NodeAt((await cluster.ShowAsync(pd)).Pd)].TerminateAsync());
         await load.ProgressAsync();
         await load.EndAsync();
+
+        async Task<bool> IsAheadByAsync(int hours) =>
+            Math.Round(((await client.GetClockAsync()).Time - DateTimeOffset.UtcNow).TotalHours) == hours;
     }
 
     [GccFact]

@@ -275,6 +275,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _state.StoreAnswered(answer.StoreId, $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}", _clock.Now);
                 break;
             case Schedule:
+                NoteClock();
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
                 SendBackupOrders();
@@ -445,6 +446,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _isClockBehind = isBehind;
     }
 
+    private void NoteClock()
+    {
+        var now = _clock.Now;
+        var time = _clock.UnixMilliseconds;
+        _state.Timeline.NoteClock(now, time, _timestamps.TimeAt(now, time), (ulong)_timestamps.Next);
+    }
+
     /// <summary>Waits until the previous incarnation's lease has expired, then issues timestamps.</summary>
     private void WaitForLeaseExpiry()
     {
@@ -497,6 +505,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         // The safe point can be ahead of the timestamps, for example if a clock that was ahead advanced it.
         _timestamps.SkipPast((long)_state.TxnSafePoint);
         WarnIfClockIsBehind();
+        NoteClock();
         _timestamps.Prepare(_clock.Now, _clock.UnixMilliseconds);
         foreach (var answer in _timestamps.TakeAnswers(_clock.Now))
         {

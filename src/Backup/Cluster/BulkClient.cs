@@ -55,6 +55,13 @@ internal sealed class BulkClient
     public Task<ulong> TimestampAsync(CancellationToken cancellation) =>
         Connection.Timestamps.GetAsync(1, Start("getting a timestamp", cancellation));
 
+    public Task<ClusterClock> ClockAsync(CancellationToken cancellation) =>
+        Connection.Timeline.GetClockAsync(Start("reading the clock", cancellation));
+
+    /// <summary>Returns the timeline with a new last mark.</summary>
+    public async Task<Timeline> MarkAsync(CancellationToken cancellation) =>
+        (await Connection.Timeline.GetAsync(Start("marking the timeline", cancellation), marks: true)).Timeline;
+
     public IAsyncEnumerable<WatchUpdate> WatchAsync(WatchedKeys keys, WatchOptions options, CancellationToken cancellation) =>
         new Watcher(Connection, _client.Transactions, () => keys, options).RunAsync(cancellation);
 

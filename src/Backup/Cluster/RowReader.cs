@@ -29,7 +29,9 @@ internal sealed class RowReader(BulkClient cluster, RowRange range, ExportRowsRe
         BulkClient cluster, RowRange range, ReadOnlyMemory<byte> rows, ulong importId, CancellationToken cancellation)
     {
         var now = await cluster.TimestampAsync(cancellation);
-        var aliveAt = TimestampLayout.Physical((long)now) + (long)_expiryMargin.TotalMilliseconds;
+        var aliveAt = range.Kind == KeyKind.Raw
+            ? ((await cluster.ClockAsync(cancellation)).Time + _expiryMargin).ToUnixTimeMilliseconds()
+            : 0;
         var reader = new RowReader(cluster, range, new ExportRowsRequest
         {
             Version = now,

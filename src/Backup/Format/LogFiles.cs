@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.RegularExpressions;
 using TiKvActors.Backup.Locations;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Format;
 
@@ -18,6 +19,9 @@ internal sealed record LogSegment(string File, Manifest Manifest)
 
     /// <summary>Returns whether the rows of the import with this commit timestamp come after the segment.</summary>
     public bool IsBeforeImport(ulong commitTs) => To < commitTs || Manifest.Summary.PendingImports.Contains(commitTs);
+
+    /// <summary>Returns whether the segment's changes are from the history of a timeline.</summary>
+    public bool IsIn(Timeline timeline) => timeline.Has(Manifest.Summary.Mark, To);
 }
 
 /// <summary>Reads and writes the files of one log (docs/internals/backup.md). Thread-safe.</summary>
@@ -41,6 +45,14 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     public static bool IsName(string name) => name.EndsWith(Suffix, StringComparison.Ordinal) && BackupFiles.IsName(name[..^Suffix.Length]);
 
+    /// <summary>Returns the name of a feed's log. A feed begins one with a higher number when its cluster was set back.</summary>
+    public static string NameOf(FeedRecord feed, uint number) =>
+        $"{feed.Spec.Name}-{feed.CreatedAt}{(number == 0 ? "" : $"_{number:000}")}{Suffix}";
+
+    /// <summary>Returns whether a log's feed has left it for another log.</summary>
+    public static bool IsFollowedBy(string name, string other) =>
+        NumberInName().Replace(name, "") == NumberInName().Replace(other, "") && string.CompareOrdinal(name, other) < 0;
+
     /// <summary>Returns a new name for a segment's file, which only one writer uses.</summary>
     public static string NewSegmentName(ulong from) => NameAt(from) + ".json";
 
@@ -56,7 +68,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public static bool Owns(string log, BackupInfo backup) => backup.Name.StartsWith(BackupPrefixOf(log), StringComparison.Ordinal);
 
     public static string DescribeLoss(string log, ulong after) =>
-        $"log {log} lacks changes after {RestoreWindow.TimeOf(after)}: a segment is missing";
+        $"log {log} lacks changes after timestamp {after}: a segment is missing";
 
     public Task WriteEndAsync(ulong timestamp, CancellationToken cancellation) =>
         storage.WriteAsync(EndPath, Encoding.ASCII.GetBytes($"{timestamp:x16}"), overwrite: true, cancellation);
@@ -168,4 +180,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     [GeneratedRegex(@"\A[0-9a-f]{32}\.(rows|json)(\.[0-9a-f]{32}\.tmp)?\z")]
     private static partial Regex OwnFileName();
+
+    [GeneratedRegex(@"_[0-9]+(?=@log\z)")]
+    private static partial Regex NumberInName();
 }

@@ -26,6 +26,18 @@ internal sealed record Summary(
 
     /// <summary>The ids of all imports whose ranges a full backup has left out, also those of raw keys.</summary>
     public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
+
+    /// <summary>A mark from after the last read. Null if an earlier build has written the manifest.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public TimelineMark? Mark { get; init; }
+
+    /// <summary>How far <see cref="Timestamp"/> was ahead of the time of day.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long LeadMillis { get; init; }
+
+    /// <summary>The cluster's timeline at the end of a log's segment. Null in a full backup.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Timeline? Timeline { get; init; }
 }
 
 /// <summary>The part of a manifest that is encrypted if the backup is.</summary>
@@ -93,6 +105,8 @@ internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncryp
         Timestamp = Summary.Timestamp,
         PendingImports = Summary.PendingImports,
         OmittedImports = Summary.OmittedImports,
+        Mark = Summary.Mark,
+        LeadMillis = Summary.LeadMillis,
         Keys = Summary.Keys,
         Bytes = Summary.Bytes,
         StoredBytes = Summary.StoredBytes,

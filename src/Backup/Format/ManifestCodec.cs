@@ -29,6 +29,7 @@ internal static class ManifestCodec
             new AsText<ByteString>(bytes => Convert.ToHexStringLower(bytes.Span), text => ByteString.CopyFrom(Convert.FromHexString(text))),
             new AsText<PlacementRule>(JsonFormatter.Default.Format, PlacementRule.Parser.ParseJson),
             new AsText<RuleGroup>(JsonFormatter.Default.Format, RuleGroup.Parser.ParseJson),
+            new AsText<Timeline>(t => t.ToByteString().ToBase64(), text => Timeline.Parser.ParseFrom(ByteString.FromBase64(text))),
         },
     };
 

@@ -27,15 +27,19 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     public async Task<BackupInfo> RunAsync(CancellationToken cancellation)
     {
         var (summary, content) = await BeginAsync(cancellation);
-        var progress = new BackupProgress(files, summary, content);
+        var progress = new BackupProgress(cluster, files, summary, content);
         var meter = await CreateMeterAsync(content, cancellation);
         meter.Add(0, summary.Bytes);
         var barrier = BarrierOf(summary, content);
+        // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store reads it.
+        var aliveAt = Math.Min(
+            (await cluster.ClockAsync(cancellation)).Time.ToUnixTimeMilliseconds(),
+            cluster.Connection.Environment.Time.GetUtcNow().ToUnixTimeMilliseconds());
         try
         {
             await (barrier?.HoldAsync(CopyAllAsync, cancellation) ?? CopyAllAsync(cancellation));
             await files.CheckUnfinishedAsync(cancellation);
-            (summary, content) = progress.Snapshot();
+            (summary, content) = await progress.MarkAsync(cancellation);
             summary = summary with { EndTimestamp = await cluster.TimestampAsync(cancellation) };
             await files.WriteManifestAsync(summary, content, cancellation);
             return new Manifest(summary, content, options.Key is not null).ToInfo(files.Name);
@@ -71,7 +75,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 try
                 {
                     await LeaveOutImportsAsync(progress, stop);
-                    await CopyGapsAsync(progress, meter, stop);
+                    await CopyGapsAsync(progress, aliveAt, meter, stop);
                     return;
                 }
                 catch (RegionClosedException e) when (!met.Contains(e.ClosedBy))
@@ -97,7 +101,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         }
     }
 
-    private Task CopyGapsAsync(BackupProgress progress, TransferMeter meter, CancellationToken cancellation)
+    private Task CopyGapsAsync(BackupProgress progress, long aliveAt, TransferMeter meter, CancellationToken cancellation)
     {
         var (summary, content) = progress.Snapshot();
         var regions = content.Sections.ToAsyncEnumerable()
@@ -107,7 +111,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             var restarts = 0;
             for (var rest = next.Range; rest is not null;)
             {
-                if (await TryCopyRegionAsync(rest, summary.Timestamp, meter, token) is { } parts)
+                if (await TryCopyRegionAsync(rest, summary.Timestamp, aliveAt, meter, token) is { } parts)
                 {
                     await progress.AddAsync(next.Section, parts, cancellation);
                     (rest, restarts) = (rest.After(parts[^1].End), 0);
@@ -127,6 +131,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         if (found is { IsComplete: true })
             throw new BackupException($"backup {files} exists already: choose another name, or delete it");
         var (summary, content) = await BackupPlan.CreateAsync(cluster, options, cancellation);
+        var timeline = await cluster.MarkAsync(cancellation);
+        summary = summary with { Mark = timeline.LastMark, LeadMillis = timeline.LeadAt(summary.Timestamp) };
         if (found is not null)
         {
             var earlier = files.ContentOf(found);
@@ -134,7 +140,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 || (BackupPlan.HasRange(options)
                     && !earlier.Sections.Select(s => s.Range).SequenceEqual(content.Sections.Select(s => s.Range))))
                 throw new BackupException($"{files} is an unfinished backup of another cluster or other keys: choose another name");
-            var obstacle = await FindObstacleAsync(found.Summary, earlier, cancellation);
+            var obstacle = timeline.WhyLost(found.Summary.Mark, found.Summary.Timestamp);
+            obstacle ??= await FindObstacleAsync(found.Summary, earlier, cancellation);
             options.OnNotice?.Invoke(obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}");
             if (obstacle is null)
                 return (found.Summary, earlier);
@@ -191,9 +198,10 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
     /// <summary>Writes the rows from the beginning of a range to the end of its first region.</summary>
     /// <returns>Null if the store has lost its snapshot. The files that were written until then are deleted at the end.</returns>
-    private async Task<List<Part>?> TryCopyRegionAsync(RowRange range, ulong timestamp, TransferMeter meter, CancellationToken cancellation)
+    private async Task<List<Part>?> TryCopyRegionAsync(
+        RowRange range, ulong timestamp, long aliveAt, TransferMeter meter, CancellationToken cancellation)
     {
-        var template = new ExportRowsRequest { Version = timestamp, PageBytes = (uint)meter.BatchBytes };
+        var template = new ExportRowsRequest { Version = timestamp, AliveAt = aliveAt, PageBytes = (uint)meter.BatchBytes };
         var reader = new RowReader(cluster, range, template, isForBackup: true);
         var rows = _buffers.TryDequeue(out var used) ? used : new ArrayBufferWriter<byte>();
         var (parts, ofFile, ofRegion) = (new List<Part>(), default(RowSum), default(RowSum));

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Protocol;
@@ -7,7 +8,7 @@ using TiKvActors.Routing;
 namespace TiKvActors.Backup.Jobs;
 
 /// <summary>Collects the parts of a running backup, and saves them from time to time so that it can be resumed. Thread-safe.</summary>
-internal sealed class BackupProgress(BackupFiles files, Summary summary, Content content)
+internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summary summary, Content content)
 {
     /// <summary>The progress grows with the backup. Saving it takes at most one part in this many of the time.</summary>
     private const int PauseToSaveRatio = 20;
@@ -18,6 +19,7 @@ internal sealed class BackupProgress(BackupFiles files, Summary summary, Content
     private readonly HashSet<ulong> _pendingImports = [.. summary.PendingImports];
     private readonly HashSet<ulong> _omittedImports = [.. summary.OmittedImports];
     private TimeSpan _nextSave;
+    private TimelineMark? _mark = summary.Mark;
 
     /// <summary>Records the unread ranges of an import that is writing as empty, which they are for clients. No read may run.</summary>
     /// <returns>False if the import is not in the backup's way.</returns>
@@ -55,10 +57,22 @@ internal sealed class BackupProgress(BackupFiles files, Summary summary, Content
         }
 
         await files.CheckUnfinishedAsync(cancellation);
-        var saved = Snapshot();
+        var saved = await MarkAsync(cancellation);
         await files.WriteProgressAsync(saved.Summary, saved.Content, cancellation);
         lock (_gate)
             _nextSave = began + (PauseToSaveRatio * (_watch.Elapsed - began));
+    }
+
+    /// <summary>Returns the manifest of the parts so far, with a mark from after they were read. One call at a time.</summary>
+    /// <exception cref="BackupException">The parts may be of two histories.</exception>
+    public async Task<(Summary Summary, Content Content)> MarkAsync(CancellationToken cancellation)
+    {
+        var current = Snapshot();
+        var timeline = await cluster.MarkAsync(cancellation);
+        if (timeline.WhyLost(_mark, summary.Timestamp) is { } why)
+            throw new BackupException($"backup {files} can't go on, because {why}");
+        _mark = timeline.LastMark;
+        return (current.Summary with { Mark = _mark }, current.Content);
     }
 
     public (Summary Summary, Content Content) Snapshot()

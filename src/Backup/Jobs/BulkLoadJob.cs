@@ -28,7 +28,7 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         var folder = options.TemporaryFolder ?? Path.GetTempPath();
         using var sorter = Sorting(folder, () => new RowSorter(folder));
         var meter = new TransferMeter(options.Progress, "sort", totalBytes: 0);
-        var (now, count) = (cluster.Connection.Environment.Time.GetUtcNow(), 0L);
+        var (now, count) = ((await cluster.ClockAsync(cancellation)).Time, 0L);
         await foreach (var row in rows.WithCancellation(cancellation))
         {
             Add(sorter, row, now);

@@ -24,6 +24,8 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         var startTs = await cluster.TimestampAsync(cancellation);
         if (version >= startTs)
             throw new InvalidRequestException("the time of a flashback must be in the past");
+        if ((await cluster.ClockAsync(cancellation)).Timeline.Skips(version))
+            throw new InvalidRequestException($"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.SetBack}");
         if (await new ImportRecords(cluster).FindOverlappingAsync([range], cancellation) is { } import)
             throw ImportRecords.InTheWay(import);
         await CheckSafePointAsync(cancellation);
@@ -60,7 +62,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     private async Task CheckSafePointAsync(CancellationToken cancellation)
     {
         var safePoint = (await cluster.Admin.GetGcStateAsync(cancellation)).TxnSafePoint;
-        var time = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)safePoint));
+        var time = (await cluster.ClockAsync(cancellation)).TimeOf(safePoint);
         if (version < safePoint)
             throw new SnapshotTooOldException($"versions from before {time:u} are gone (tikv.gc.life-time): restore a backup instead");
     }

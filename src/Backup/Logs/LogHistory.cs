@@ -1,5 +1,6 @@
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Jobs;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Logs;
 
@@ -9,6 +10,9 @@ namespace TiKvActors.Backup.Logs;
 internal sealed record LogHistory(
     string Name, IReadOnlyList<LogSegment> Segments, IReadOnlyList<string> Problems, IReadOnlyList<BackupInfo> Backups)
 {
+    /// <summary>The cluster's timeline at the end of the log. Empty if an earlier build has written the log.</summary>
+    public Timeline Timeline => Segments.MaxBy(segment => segment.To)?.Manifest.Summary.Timeline ?? new Timeline();
+
     /// <summary>The stretches of time without a gap in the log.</summary>
     public List<RestoreWindow> Stretches()
     {
@@ -31,7 +35,7 @@ internal sealed record LogHistory(
 
     /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
     public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) => Backups.Where(backup =>
-        Suits(backup) && ReplayStartOf(backup) >= time.From && backup.Timestamp <= time.To
+        Suits(backup) && ReplayStartOf(backup) >= time.From && backup.Timestamp <= time.To && IsOfThisHistory(backup)
         && backup.PendingImports.All(
             commitTs => time.From < commitTs || Segments.Any(s => s.To >= time.From && s.IsBeforeImport(commitTs))));
 
@@ -50,7 +54,12 @@ internal sealed record LogHistory(
             .LastOrDefault();
 
     public List<RestoreWindow> Windows() =>
-        [.. Stretches().SelectMany(stretch => BasesIn(stretch).Take(1).Select(first => stretch with { From = first.Timestamp }))];
+        [.. Stretches().SelectMany(time => BasesIn(time).Take(1).Select(first => RestoreWindow.Of(first.Timestamp, time.To, Timeline)))];
+
+    /// <summary>Returns whether two logs that both reach a timestamp have the same history there.</summary>
+    public bool AgreesWith(LogHistory other, ulong timestamp) =>
+        Segments.FirstOrDefault(segment => segment.To >= timestamp)?.IsIn(other.Timeline) == true
+        || other.Segments.FirstOrDefault(segment => segment.To >= timestamp)?.IsIn(Timeline) == true;
 
     /// <summary>Describes the gaps that the feed has not left itself.</summary>
     public IEnumerable<string> FindLosses()
@@ -69,4 +78,9 @@ internal sealed record LogHistory(
         Name, Segments.FirstOrDefault()?.Manifest.Summary.ClusterId ?? 0,
         Segments.FirstOrDefault()?.Manifest.Summary.Scope ?? "", Windows(),
         Segments.Sum(segment => segment.Manifest.Summary.StoredBytes), [.. Problems, .. FindLosses()]);
+
+    /// <summary>Asks the segments from the backup on. Earlier ones can't know at which point the cluster was set back.</summary>
+    private bool IsOfThisHistory(BackupInfo backup) =>
+        Segments.Where(segment => segment.To >= backup.Timestamp).DefaultIfEmpty(Segments[^1])
+            .Any(segment => segment.Manifest.Summary.Timeline?.Has(backup.Mark, backup.Timestamp) ?? true);
 }

@@ -20,7 +20,6 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
     private static readonly TimeSpan _checkpointInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(30);
 
-    private readonly LogFiles _log = location.LogOf($"{feed.Spec.Name}-{feed.CreatedAt}{LogFiles.Suffix}", key);
     private readonly TimeSpan _keepFor = TimeSpan.FromMilliseconds(feed.Spec.KeepMillis);
     private readonly FeedProgress _progress = feed.Progress.Clone();
     private readonly Lock _gate = new();
@@ -32,6 +31,9 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
         Key = key,
     };
 
+    private uint _logNumber = feed.Progress.LogNumber;
+    private LogFiles _log = location.LogOf(LogFiles.NameOf(feed, feed.Progress.LogNumber), key);
+
     /// <summary>The length of a segment, and the time between the runs of the <see cref="LogKeeper"/>.</summary>
     private TimeSpan Period => TimeSpan.FromTicks(Math.Min(_keepFor.Ticks / 4, TimeSpan.TicksPerHour));
 
@@ -40,7 +42,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
     {
         await cluster.Connection.OpenAsync(cancellation);
         var keys = await FindKeysAsync(cancellation);
-        for (string? gapReason = null; ;)
+        for (var gapReason = await ChooseLogAsync(cancellation); ;)
         {
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             Task? keeping = null;
@@ -66,6 +68,21 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
         }
     }
 
+    /// <summary>Leaves a log that has changes of another history. It stays as it is, so that history can still be restored.</summary>
+    /// <returns>Why the feed can't go on from its checkpoint; null if it can.</returns>
+    private async Task<string?> ChooseLogAsync(CancellationToken cancellation)
+    {
+        for (string? reason = null; ;)
+        {
+            var last = (await _log.ReadSegmentsAsync(cancellation)).Segments.MaxBy(segment => (segment.To, segment.From));
+            if (last is null || last.IsIn((await cluster.ClockAsync(cancellation)).Timeline))
+                return reason;
+            reason = $"{Timeline.SetBack}. The former history stays in log {_log.Name} and its full backups, until you delete them";
+            _logNumber++;
+            _log = location.LogOf(LogFiles.NameOf(feed, _logNumber), key);
+        }
+    }
+
     private async Task<WatchedKeys> FindKeysAsync(CancellationToken cancellation)
     {
         var (space, none) = (cluster.Connection.TxnKeys, ByteString.Empty);
@@ -84,7 +101,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
 
     /// <summary>Writes the log, and returns its checkpoints.</summary>
     /// <param name="from">0 for the present.</param>
-    private async IAsyncEnumerable<(ulong Checkpoint, List<Import> Pending)> WriteAsync(
+    private async IAsyncEnumerable<(WatchCursor Checkpoint, List<Import> Pending)> WriteAsync(
         WatchedKeys keys, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
     {
         while (true)
@@ -92,7 +109,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
             var imports = new PendingImports(cluster, keys);
             await foreach (var checkpoint in WatchAsync(imports, from, cancellation))
             {
-                from = checkpoint;
+                from = checkpoint.Timestamp;
                 yield return (checkpoint, imports.All);
             }
 
@@ -101,7 +118,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
     }
 
     /// <summary>Writes the log until the pending imports change, and returns its checkpoints.</summary>
-    private async IAsyncEnumerable<ulong> WatchAsync(
+    private async IAsyncEnumerable<WatchCursor> WatchAsync(
         PendingImports imports, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
     {
         var writer = from == 0 ? null : NewWriter(from);
@@ -112,7 +129,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
         Stopwatch? written = null;
         ulong? gapFrom = from == 0 ? _progress.Checkpoint : null;
         // A log may have a change twice, so the watch needs no memory for preventing that.
-        var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from), MaxBufferBytes = 0 };
+        var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from) with { Era = _progress.Era }, MaxBufferBytes = 0 };
         await foreach (var update in cluster.WatchAsync(imports.KeysToWatch, options, cancellation))
         {
             var isWaiting = update.Kind == UpdateKind.Waiting;
@@ -138,8 +155,10 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
             written = Stopwatch.StartNew();
             var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
             summary = summary with { GapFrom = gapFrom, PendingImports = imports.All.ConvertAll(import => import.CommitTs) };
+            var timeline = await cluster.MarkAsync(cancellation);
+            summary = summary with { Mark = timeline.LastMark, Timeline = timeline };
             await writer.CheckpointAsync(mark, summary, content, cancellation);
-            yield return mark;
+            yield return update.Cursor.Value;
             if (change == PendingImports.Change.Begun)
                 yield break;
         }
@@ -147,8 +166,11 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
 
     private LogWriter NewWriter(ulong from) => new(_log, from, (ulong)TimestampLayout.Compose((long)Period.TotalMilliseconds, 0));
 
-    private void NoteCheckpoint(ulong checkpoint, List<Import> imports, bool isFirst, string? gapReason) => Report(progress =>
+    private void NoteCheckpoint(WatchCursor cursor, List<Import> imports, bool isFirst, string? gapReason) => Report(progress =>
     {
+        var checkpoint = cursor.Timestamp;
+        progress.Era = cursor.Era;
+        progress.LogNumber = _logNumber;
         (progress.Checkpoint, progress.WaitingFor) = (checkpoint, "");
         progress.PendingImports.Clear();
         progress.PendingImports.AddRange(imports);
@@ -156,7 +178,7 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
             progress.Error = "";
         if (isFirst && gapReason is not null)
             (progress.RestorableFrom, progress.GapEnd, progress.GapReason) = (0, checkpoint, gapReason);
-        else if (WatchCursor.At(checkpoint).Time - WatchCursor.At(progress.GapEnd).Time > _keepFor)
+        else if (TimestampLayout.Physical((long)checkpoint) - TimestampLayout.Physical((long)progress.GapEnd) > feed.Spec.KeepMillis)
             (progress.GapEnd, progress.GapReason) = (0, "");
     });
 

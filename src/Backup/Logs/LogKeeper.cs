@@ -1,7 +1,6 @@
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Jobs;
-using TiKvActors.Client;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Logs;
@@ -22,7 +21,8 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
             throw new BackupException($"log {log} was deleted while it was written");
 
         // Retention counts back from the end of the log, not from now, so that a lagging log keeps its length.
-        var oldest = current.To - Math.Min(current.To, (ulong)TimestampLayout.Compose((long)keepFor.TotalMilliseconds, 0));
+        var end = TimestampLayout.Physical((long)current.To);
+        var oldest = Timeline.FirstTimestampOf(end - history.Timeline.WithJumps((long)keepFor.TotalMilliseconds, end));
         try
         {
             foreach (var abandoned in own.Where(b => b.State == BackupState.Unfinished && b.Timestamp < current.From))
@@ -66,8 +66,10 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
         report(bases.FirstOrDefault()?.Timestamp ?? 0);
         if (bases is [.., var newest] && newest.Timestamp > oldest)
             return;
+        // Names must ascend, so they have PD's time.
+        var now = TimestampLayout.Physical((long)await cluster.TimestampAsync(cancellation));
         var name = history.Backups.LastOrDefault(b => b.State == BackupState.Unfinished && b.Timestamp >= current.From)?.Name
-            ?? log.BackupPrefix + BackupApi.NameAt(WatchCursor.At(await cluster.TimestampAsync(cancellation)).Time);
+            ?? log.BackupPrefix + BackupApi.NameAt(DateTimeOffset.FromUnixTimeMilliseconds(now));
         bases.Add(await new BackupJob(cluster, location.FilesOf(name, options.Key), options).RunAsync(cancellation));
         report(bases[0].Timestamp);
     }

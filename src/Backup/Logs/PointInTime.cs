@@ -1,5 +1,6 @@
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Logs;
 
@@ -11,17 +12,21 @@ internal static class PointInTime
     public static async Task<T> UseAsync<T>(
         BackupLocation location, RestoreOptions options, Func<IRowFiles, Manifest, Task<T>> use, CancellationToken cancellation)
     {
+        if (options is { ToTimestamp: not null, ToTime: not null })
+            throw new InvalidRequestException("give either a timestamp or a time to restore to, not both");
         if (!options.Kinds.HasFlag(KeyKinds.Transactional))
             throw new InvalidRequestException("a log has no raw keys: restore those from a full backup");
-        var (name, backup, timestamp) = Choose(location, await location.ReadLogsAsync(cancellation), options);
+        var (chosen, timestamp) = Choose(location, await location.ReadLogsAsync(cancellation), options);
+        var name = chosen.Name;
+        var backup = chosen.FindBase(timestamp)!;
         options.OnNotice?.Invoke(
-            $"replaying log {name} on backup {backup.Name}, up to {RestoreWindow.TimeOf(timestamp)} (timestamp {timestamp})");
+            $"replaying log {name} on backup {backup.Name}, up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})");
         var (full, log) = (location.FilesOf(backup.Name, options.Key), location.LogOf(name, options.Key));
         var (_, saved) = await full.ReadCompleteAsync(cancellation);
         var all = (await log.ReadSegmentsAsync(cancellation)).Segments;
         var start = new LogHistory(name, all, [], []).ReplayStartOf(backup);
         var segments = all.FindAll(s => s.To >= start && s.From <= timestamp);
-        if (new LogHistory(name, segments, [], [backup]).FindBase(timestamp) is null)
+        if (new LogHistory(name, all, [], [backup]).FindBase(timestamp) is null)
             throw new BackupNotFoundException($"a part of log {log} has just been deleted");
 
         var folder = options.TemporaryFolder ?? Path.GetTempPath();
@@ -37,6 +42,7 @@ internal static class PointInTime
             var summary = last.Summary with
             {
                 Timestamp = timestamp,
+                LeadMillis = chosen.Timeline.LeadAt(timestamp),
                 // Applications may have kept timestamps from after the time that is restored.
                 EndTimestamp = all.Max(segment => segment.To),
                 Keys = sections.Sum(section => section.Sum().Keys),
@@ -50,8 +56,7 @@ internal static class PointInTime
         }
     }
 
-    private static (string Log, BackupInfo Backup, ulong Timestamp) Choose(
-        BackupLocation location, List<LogHistory> logs, RestoreOptions options)
+    private static (LogHistory Log, ulong Timestamp) Choose(BackupLocation location, List<LogHistory> logs, RestoreOptions options)
     {
         logs = LogChoice.Narrow(location, logs, options);
         var windows = logs.SelectMany(log => log.Windows()).ToList();
@@ -60,19 +65,31 @@ internal static class PointInTime
             throw new BackupNotFoundException($"{location} has no such log, or no full backup for it{problems}");
 
         var isLatest = options.ToTimestamp == ulong.MaxValue;
-        var timestamp = isLatest ? logs.SelectMany(log => log.Segments).Max(segment => segment.To) : options.ToTimestamp!.Value;
-        var found = logs.FindAll(log => log.FindBase(timestamp) is not null);
+        // A former history may have reached higher timestamps than the present one.
+        if (isLatest)
+            logs = logs.FindAll(log => !logs.Exists(other => LogFiles.IsFollowedBy(log.Name, other.Name)));
+        var end = logs.SelectMany(log => log.Segments).Max(segment => segment.To);
+        var found = logs.FindAll(log => log.FindBase(TimestampIn(log)) is not null);
+        var chosen = found.LastOrDefault() ?? logs[^1];
+        var timestamp = TimestampIn(chosen);
         // Taking an earlier time in silence would lose data.
         if (found.Count == 0 || (isLatest && problems.Length > 0))
         {
             throw new BackupNotFoundException(
-                $"{(isLatest ? "the end of the log" : RestoreWindow.TimeOf(timestamp))} can't be restored, "
+                $"{(isLatest ? "the end of the log" : TimeOf(timestamp, chosen))} can't be restored, "
                     + $"only {string.Join(", and ", windows)}{problems}"
                     + (!isLatest && timestamp > windows.Max(window => window.To) ? ". A running feed extends its log every 10 s" : ""));
         }
 
-        return (found[^1].Name, found[^1].FindBase(timestamp)!, timestamp);
+        if (found.SkipLast(1).FirstOrDefault(log => !log.AgreesWith(chosen, timestamp)) is { } rival)
+            throw new InvalidRequestException($"{Timeline.SetBack}, and two logs have that time: name {rival.Name} or {chosen.Name}");
+        return (chosen, timestamp);
+
+        ulong TimestampIn(LogHistory log) =>
+            isLatest ? end : options.ToTimestamp ?? ClusterClock.TimestampAt(log.Timeline, options.ToTime!.Value);
     }
+
+    private static string TimeOf(ulong timestamp, LogHistory log) => Timeline.TextOf(log.Timeline.TimeOf(timestamp));
 
     private static Task ReadAsync(
         LogFiles log, List<DataFile> files, LastChanges changes, IProgress<TransferProgress>? progress, CancellationToken cancellation)

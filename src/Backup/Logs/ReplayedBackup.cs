@@ -21,7 +21,7 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
     private readonly FileStream _changeFile = TemporaryFile.Create(folder);
     private readonly Dictionary<string, Recipe> _recipes = [];
 
-    public string Name => $"{full.Name} with its log up to {RestoreWindow.TimeOf(timestamp)}";
+    public string Name => $"{full.Name} with its log up to timestamp {timestamp}";
 
     /// <summary>Returns the sections that ranges have at the timestamp. Must end before other calls.</summary>
     /// <param name="saved">The content of the full backup, which covers the ranges.</param>

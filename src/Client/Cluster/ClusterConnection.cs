@@ -31,6 +31,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         Pd = new PdClient(endpoints, _transport, Environment);
         Nodes = new NodeClient(Pd, _transport);
         Timestamps = new TimestampClient(Pd, _transport.Callers, Environment);
+        Timeline = new TimelineClient(Pd, Timestamps, Environment);
     }
 
     public ClientEnvironment Environment { get; }
@@ -55,6 +56,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     public RegionRouter TxnRouter => Cluster.TxnRouter;
 
     public TimestampClient Timestamps { get; }
+
+    public TimelineClient Timeline { get; }
 
     public ICallerQueue Callers => _transport.Callers;
 

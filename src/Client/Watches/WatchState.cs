@@ -43,6 +43,9 @@ internal sealed class WatchState
     /// <summary>Grows when all spans are replaced. The caller then ends their subscriptions.</summary>
     public int Pass { get; private set; }
 
+    /// <summary>The number of subscriptions that stores have accepted.</summary>
+    public long Accepted { get; private set; }
+
     /// <summary>
     /// True if the caller has to get a timestamp from PD, and call <see cref="Begin"/> before it passes on further events. A watch without
     /// a cursor subscribes first: then all commits above that timestamp come as live events, and no store has to scan for them.
@@ -174,6 +177,7 @@ internal sealed class WatchState
             if (span.NeedsReset)
                 _changes.Add(new KeyChange(ChangeKind.Reset, _keys.UserKeyOf(span.Start), default) { EndKey = _keys.UserKeyOf(span.End) });
             (span.State, span.NeedsReset, span.Obstacle) = (SpanState.CatchingUp, false, null);
+            Accepted++;
         }
 
         foreach (var row in rows)

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
+using TiKvActors.Routing;
 
 namespace TiKvActors.Client.Watches;
 
@@ -19,6 +20,46 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
         if (cluster.Pd.IsTikv)
             throw new InvalidRequestException("watches need a cluster of TiKvActors, but this is one of TiKV");
         var state = new WatchState(getKeys(), options, cluster.Pd.ClusterId);
+        var guard = new HistoryGuard(
+            cluster, options.From ?? default, other => new Watcher(cluster, transactions, getKeys, other).RunAsync(cancellation));
+        var accepted = 0L;
+        var cursor = options.From;
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        try
+        {
+            await foreach (var update in ReceiveAsync(state, guard, cancellation).ConfigureAwait(false))
+            {
+                if (!options.Raw && update.Kind != UpdateKind.Waiting)
+                {
+                    if (accepted != state.Accepted)
+                        guard.NoteSubscription();
+                    accepted = state.Accepted;
+                    var admitting = guard.AdmitAsync(HistoryGuard.EndOf(update), end.Token);
+                    while (!await EndsSoonAsync(admitting).ConfigureAwait(false))
+                        yield return new WatchUpdate(UpdateKind.Waiting, [], cursor) { WaitingFor = "PD to confirm the cluster's history" };
+                    await admitting.ConfigureAwait(false);
+                }
+
+                var stamped = guard.Stamp(update);
+                cursor = stamped.Cursor;
+                yield return stamped;
+            }
+        }
+        finally
+        {
+            await end.CancelAsync().ConfigureAwait(false);
+        }
+    }
+
+    private async Task<bool> EndsSoonAsync(Task task)
+    {
+        await task.WaitAsync(_checkInterval, cluster.Environment.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return task.IsCompleted;
+    }
+
+    private async IAsyncEnumerable<WatchUpdate> ReceiveAsync(
+        WatchState state, HistoryGuard guard, [EnumeratorCancellation] CancellationToken cancellation)
+    {
         if (options.From is { } from)
         {
             await CheckAsync(from, cancellation).ConfigureAwait(false);
@@ -40,6 +81,9 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
                 if (state.NeedsTimestamp)
                 {
                     var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
+                    // The current values have no timestamps of their own.
+                    if (options.CurrentValues)
+                        await guard.AdmitAsync(now, cancellation).ConfigureAwait(false);
                     await foreach (var update in BeginAsync(state, now, cancellation).ConfigureAwait(false))
                         yield return update;
                 }
@@ -73,6 +117,10 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
             throw HistoryLostException.After(
                 from.Timestamp, $"the cursor is from cluster {from.ClusterId}, but this is {cluster.Pd.ClusterId}");
         var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
+        var call = cluster.Start(new Operation("reading the timeline"), CallKind.Read, cancellation);
+        var timeline = (await cluster.Timeline.GetAsync(call).ConfigureAwait(false)).Timeline;
+        if (timeline.WhyLost(from.Era, from.Timestamp) is { } why)
+            throw HistoryLostException.After(from.Timestamp, why);
         // A caller's "now" may be slightly ahead of PD's clock, but nothing can be read there.
         if (from.Timestamp > now + (options.CurrentValues ? 0 : (ulong)TimestampLayout.Compose(2000, 0)))
             throw new InvalidRequestException($"the watch would begin in the future: at timestamp {from.Timestamp}, but it is only {now}");

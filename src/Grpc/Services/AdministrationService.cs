@@ -93,6 +93,9 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<RaiseTimestampsResponse> RaiseTimestamps(RaiseTimestampsRequest request, ServerCallContext context) =>
         actors.AskPdAsync<RaiseTimestampsResponse>(request, context);
 
+    public override Task<GetTimelineResponse> GetTimeline(GetTimelineRequest request, ServerCallContext context) =>
+        actors.AskPdAsync<GetTimelineResponse>(request, context);
+
     public override Task<BackupScheduleResponse> AddBackupSchedule(AddBackupScheduleRequest request, ServerCallContext context) =>
         actors.AskPdAsync<BackupScheduleResponse>(request, context);
 

@@ -30,7 +30,8 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     /// <param name="CheckedAt">When PD was asked for <paramref name="Regions"/>, as a timestamp of the clock.</param>
     private sealed record PdAnswer(
         GetClusterIdentityResponse Identity, GetStoreStatusResponse Status, CheckRegionsResponse Regions, long CheckedAt,
-        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports, ListFeedsResponse Feeds, GetAccessResponse Access);
+        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports, ListFeedsResponse Feeds, GetAccessResponse Access,
+        Timeline Timeline);
 
     /// <summary>Returns what has answered within 1.5 s. The report says what is missing.</summary>
     public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
@@ -66,6 +67,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             (report.Identity, report.Replication, report.Regions) = (pd.Identity, pd.Status.Replication, pd.Regions.Clone());
             report.Regions.VoterSets.Clear();
             (report.BackupSchedules, report.Imports, report.Feeds) = (pd.Schedules, pd.Imports, pd.Feeds);
+            report.Timeline = pd.Timeline;
             report.Limits = new() { Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } }, Sizes = { pd.Access.Sizes } };
             report.Stores.AddRange(WithoutTombstones(pd));
         }
@@ -132,6 +134,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var askingImports = AskAsync<ListImportsResponse>(new ListImportsRequest(), clusterId);
         var askingFeeds = AskAsync<ListFeedsResponse>(new ListFeedsRequest(), clusterId);
         var askingAccess = AskAsync<GetAccessResponse>(new GetAccessRequest(), clusterId);
+        var askingTimeline = AskAsync<GetTimelineResponse>(new GetTimelineRequest(), clusterId);
         var regions = recent?.Regions
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId).ConfigureAwait(false);
         var status = await askingStatus.ConfigureAwait(false);
@@ -149,7 +152,11 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             return Failed(feeds);
         if (access is not { Header.Error: null })
             return Failed(access);
-        return (_last = new PdAnswer(identity, status, regions, recent?.CheckedAt ?? began, schedules, imports, feeds, access), "");
+        var timeline = await askingTimeline.ConfigureAwait(false);
+        if (timeline is not { Header.Error: null })
+            return Failed(timeline);
+        var checkedAt = recent?.CheckedAt ?? began;
+        return (_last = new PdAnswer(identity, status, regions, checkedAt, schedules, imports, feeds, access, timeline.Timeline), "");
 
         Task<T?> AskAsync<T>(IPdRequest request, ulong clusterId)
             where T : class

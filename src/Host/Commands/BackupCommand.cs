@@ -41,8 +41,8 @@ internal sealed class BackupCommand
             var options = _flags.ReadRestoreOptions(parsed, display) with { WithSettings = parsed.GetValue(settings) };
             await using var client = await _common.ConnectAsync(parsed, cancellation);
             var watch = Stopwatch.StartNew();
-            options = options with { ToTimestamp = await _flags.ReadTimestampAsync(parsed, client, cancellation) };
-            if (options.ToTimestamp is null && options.Name is null && options.Kinds != KeyKinds.Raw
+            options = await _flags.WithTimeAsync(options, parsed, client, cancellation);
+            if (options is { ToTimestamp: null, ToTime: null, Name: null } && options.Kinds != KeyKinds.Raw
                 && await location.ListLogsAsync(cancellation) is [_, ..])
                 throw new CommandException(
                     ExitCode.BadUsage, $"{location} has a log: give --to TIME, --to latest, or the name of a full backup");
@@ -155,7 +155,7 @@ internal sealed class BackupCommand
         {
             var options = _flags.ReadRestoreOptions(parsed, display);
             await using var client = await _common.ConnectAsync(parsed, cancellation);
-            options = options with { ToTimestamp = await _flags.ReadTimestampAsync(parsed, client, cancellation) };
+            options = await _flags.WithTimeAsync(options, parsed, client, cancellation);
             var comparisons = await client.Backups.CompareAsync(location, options, cancellation);
             display.Dispose();
             Printer(parsed).Comparisons(comparisons);

@@ -58,13 +58,14 @@ internal sealed class BackupFlags
     public Option<string?> TempDir { get; } =
         new("--temp-dir") { Description = "Folder in which --to sorts the log (default: the system's)", HelpName = "DIR" };
 
-    /// <summary>Reads <see cref="To"/>. The log may be from a cluster whose clock is ahead.</summary>
-    public async Task<ulong?> ReadTimestampAsync(ParseResult parsed, TikvClient client, CancellationToken cancellation) =>
-        parsed.GetValue(To) switch
+    /// <summary>Adds <see cref="To"/> to the options. Only the log can tell the timestamp of a time of day.</summary>
+    public async Task<RestoreOptions> WithTimeAsync(
+        RestoreOptions options, ParseResult parsed, TikvClient client, CancellationToken cancellation) => parsed.GetValue(To) switch
         {
-            null => null,
-            "latest" => ulong.MaxValue,
-            var text => Math.Min(long.MaxValue, PastTimes.Parse(To.Name, text, await client.Admin.GetTimestampAsync(cancellation))),
+            null => options,
+            "latest" => options with { ToTimestamp = ulong.MaxValue },
+            var text when PastTimes.TryParseTimestamp(text) is { } given => options with { ToTimestamp = Math.Min(long.MaxValue, given) },
+            var text => options with { ToTime = (await PastTimes.ParseTimeAsync(To.Name, text, client, cancellation)).Time },
         };
 
     public BackupLocation OpenLocation(ParseResult parsed) => BackupLocation.Open(parsed.GetRequiredValue(Location));

@@ -194,7 +194,7 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
 
     private static string ModeOf(BackupInfo backup) => backup.ApiVersion.ToString().ToLowerInvariant();
 
-    private static string TimeOf(BackupInfo backup) => TimestampCommand.Time((long)backup.Timestamp);
+    private static string TimeOf(BackupInfo backup) => TimestampCommand.Time(backup.Time);
 
     private static string StoredOf(BackupInfo backup) => Sizes.Text(backup.StoredBytes) + (backup.IsEncrypted ? ", encrypted" : "");
 

@@ -91,7 +91,7 @@ internal sealed class FeedCommand(CommonOptions common)
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
         {
             await run(client, parsed, output, cancellation);
-            Print(output, await client.Feeds.ListAsync(cancellation));
+            Print(output, await client.Feeds.ListAsync(cancellation), await client.GetClockAsync(cancellation));
             return ExitCode.Done;
         }));
         return command;
@@ -106,7 +106,7 @@ internal sealed class FeedCommand(CommonOptions common)
             && info.Lag < _maxFinalLag)
             await Task.Delay(_pollInterval, cancellation);
         await client.Feeds.RemoveAsync(name, cancellation);
-        output.Message($"removed feed {name}; restorable: {WindowOf(info)}");
+        output.Message($"removed feed {name}; restorable: {WindowOf(info, await client.GetClockAsync(cancellation))}");
     }
 
     private static async Task WaitAsync(FeedApi feeds, string name, Output output, CancellationToken cancellation)
@@ -125,7 +125,7 @@ internal sealed class FeedCommand(CommonOptions common)
                 ExitCode.Failed, $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: ./tkv ctl feed remove {name})");
     }
 
-    private static void Print(Output output, IReadOnlyList<FeedInfo> feeds)
+    private static void Print(Output output, IReadOnlyList<FeedInfo> feeds, ClusterClock clock)
     {
         if (output.Json)
         {
@@ -144,7 +144,7 @@ internal sealed class FeedCommand(CommonOptions common)
         {
             info.Feed.Name, Names.Of(info.State), string.Create(CultureInfo.InvariantCulture, $"{info.Lag.TotalSeconds:N0} s"),
             info.Feed.Keyspace is { } keyspace ? $"keyspace {keyspace}" : "the cluster",
-            WindowOf(info), info.Feed.Location,
+            WindowOf(info, clock), info.Feed.Location,
         }));
         foreach (var info in feeds)
         {
@@ -179,8 +179,8 @@ internal sealed class FeedCommand(CommonOptions common)
     private static async Task<FeedInfo> FindAsync(FeedApi feeds, string name, CancellationToken cancellation) =>
         await feeds.GetAsync(name, cancellation) ?? throw new CommandException(ExitCode.NotFound, $"no such feed: {name}");
 
-    private static string WindowOf(FeedInfo info) =>
-        info.RestorableFrom == 0 ? "nothing" : $"{new RestoreWindow(info.RestorableFrom, info.Checkpoint)}";
+    private static string WindowOf(FeedInfo info, ClusterClock clock) =>
+        info.RestorableFrom == 0 ? "nothing" : new RestoreWindow(info.RestorableFrom, info.Checkpoint).ToString(clock);
 
     private static string VerbOf(string path) => path.Split(' ')[^1];
 

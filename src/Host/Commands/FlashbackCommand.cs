@@ -28,7 +28,8 @@ internal static class FlashbackCommand
             if (parsed.GetValue(all) ? first.Length + limit.Length > 0 : first.Length == 0 || limit.Length == 0)
                 throw new CommandException(ExitCode.BadUsage, "give either START and END, neither of them empty, or --all");
             var timestamp = await PastTimes.ParseAsync(to.Name, parsed.GetRequiredValue(to), client, cancellation);
-            output.Message($"going back to {TimestampCommand.Time((long)timestamp)}; if interrupted, repeat it with --to {timestamp}");
+            var time = (await client.GetClockAsync(cancellation)).TimeOf(timestamp);
+            output.Message($"going back to {TimestampCommand.Time(time)}; if interrupted, repeat it with --to {timestamp}");
             var undo = await client.Backups.FlashbackAsync(first, limit, timestamp, cancellation);
             output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (./tkv ctl gc)");
             if (output.Json)

@@ -3,7 +3,6 @@ using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Host.Commands;
@@ -24,20 +23,21 @@ internal static class GcCommand
             var admin = tikv.Admin;
             var output = common.Output(parsed);
             var state = await admin.GetGcStateAsync(cancellation);
+            var clock = await tikv.GetClockAsync(cancellation);
             if (output.Json)
-                Json(output, state);
+                Json(output, state, clock);
             else
-                Print(output, state);
+                Print(output, state, clock);
             output.Flush();
             return ExitCode.Done;
         });
         return command;
     }
 
-    private static void Print(Output output, GcStatus state)
+    private static void Print(Output output, GcStatus state, ClusterClock clock)
     {
-        output.Line($"GC safe point             {Point(state.GcSafePoint)}");
-        output.Line($"transactions' safe point  {Point(state.TxnSafePoint)}");
+        output.Line($"GC safe point             {Point(state.GcSafePoint, clock)}");
+        output.Line($"transactions' safe point  {Point(state.TxnSafePoint, clock)}");
         output.Line($"policy                    {Policy(state)}");
         if (state.Problem.Length > 0)
             output.Line($"problem                   {state.Problem}");
@@ -53,14 +53,14 @@ internal static class GcCommand
         output.Line("");
         output.Table(
             ["barrier", "timestamp", "time", "expires in"],
-            state.Barriers.Select(b => new[] { b.BarrierId, Text(b.BarrierTs), Time(b.BarrierTs) ?? "-", Ttl(b) }));
+            state.Barriers.Select(b => new[] { b.BarrierId, Text(b.BarrierTs), Time(b.BarrierTs, clock) ?? "-", Ttl(b) }));
     }
 
-    private static void Json(Output output, GcStatus state) => output.JsonLine(json =>
+    private static void Json(Output output, GcStatus state, ClusterClock clock) => output.JsonLine(json =>
     {
         json.WriteStartObject();
-        Point(json, "gcSafePoint", "gcTime", state.GcSafePoint);
-        Point(json, "txnSafePoint", "txnTime", state.TxnSafePoint);
+        Point(json, "gcSafePoint", "gcTime", state.GcSafePoint, clock);
+        Point(json, "txnSafePoint", "txnTime", state.TxnSafePoint, clock);
         if (state.LifeTime is { } lifeTime)
         {
             json.WriteNumber("lifeTimeMs", (long)lifeTime.TotalMilliseconds);
@@ -74,7 +74,7 @@ internal static class GcCommand
         {
             json.WriteStartObject();
             json.WriteString("id", barrier.BarrierId);
-            Point(json, "timestamp", "time", barrier.BarrierTs);
+            Point(json, "timestamp", "time", barrier.BarrierTs, clock);
             if (barrier.TtlSeconds != long.MaxValue)
                 json.WriteNumber("ttlSeconds", barrier.TtlSeconds);
             json.WriteEndObject();
@@ -84,10 +84,10 @@ internal static class GcCommand
         json.WriteEndObject();
     });
 
-    private static void Point(Utf8JsonWriter json, string name, string timeName, ulong timestamp)
+    private static void Point(Utf8JsonWriter json, string name, string timeName, ulong timestamp, ClusterClock clock)
     {
         json.WriteNumber(name, timestamp);
-        if (Time(timestamp) is { } time)
+        if (Time(timestamp, clock) is { } time)
             json.WriteString(timeName, time);
     }
 
@@ -95,9 +95,9 @@ internal static class GcCommand
         ? $"old versions are kept for {Text(lifeTime)}; PD moves the safe points every {Text(state.RunInterval)}"
         : "PD does not move the safe points (TiDB does, or tikv.gc.enabled = off)";
 
-    private static string Point(ulong timestamp) => Time(timestamp) is { } time
+    private static string Point(ulong timestamp, ClusterClock clock) => Time(timestamp, clock) is { } time
         ? $"{Text(timestamp)}  {time}  "
-            + $"({Text(DateTimeOffset.UtcNow - DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp)))} ago)"
+            + $"({Text(clock.Time - clock.TimeOf(timestamp))} ago)"
         : Text(timestamp);
 
     private static string Text(TimeSpan time) => time.TotalSeconds < 120
@@ -105,7 +105,8 @@ internal static class GcCommand
         : string.Create(CultureInfo.InvariantCulture, $"{time.TotalMinutes:0.#} min");
 
     /// <returns>Null if the timestamp is not one that PD issues.</returns>
-    private static string? Time(ulong timestamp) => timestamp is 0 or > long.MaxValue ? null : TimestampCommand.Time((long)timestamp);
+    private static string? Time(ulong timestamp, ClusterClock clock) =>
+        timestamp is 0 or > long.MaxValue ? null : TimestampCommand.Time(clock.TimeOf(timestamp));
 
     private static string Ttl(GCBarrierInfo barrier) => barrier.TtlSeconds switch
     {

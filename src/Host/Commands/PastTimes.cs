@@ -1,7 +1,6 @@
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
@@ -15,27 +14,46 @@ internal static class PastTimes
 
     private static readonly string[] _formats = ["yyyy-MM-dd'T'HH:mm:ss.FFFFFFFzzz", "yyyy-MM-dd HH:mm:ss.FFFFFFFzzz"];
 
+    private static readonly TimeSpan _maxClockDifference = TimeSpan.FromSeconds(2);
+
     /// <returns>The timestamp.</returns>
     /// <exception cref="CommandException">The text has none of the <see cref="Forms"/>, or is in the future.</exception>
     public static async Task<ulong> ParseAsync(string option, string text, TikvClient client, CancellationToken cancellation)
     {
+        if (TryParseTimestamp(text) is not { } timestamp)
+        {
+            var (time, clock) = await ParseTimeAsync(option, text, client, cancellation);
+            timestamp = clock.TimestampAt(time);
+        }
+
         var now = await client.Admin.GetTimestampAsync(cancellation);
-        var timestamp = Parse(option, text, now);
         return timestamp > now ? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: that is in the future") : timestamp;
     }
 
-    /// <summary>Reads a time that may also be after <paramref name="now"/>.</summary>
-    public static ulong Parse(string option, string text, ulong now)
-    {
-        var zoned = text.Replace("Z", "+00:00", StringComparison.Ordinal);
-        var timestamp = ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var given) ? given
-            : Durations.TryParse(text) is { } age ? At(TimestampLayout.Physical((long)now) - (long)age.TotalMilliseconds)
-            : DateTimeOffset.TryParseExact(zoned, _formats, CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
-                ? At(time.ToUnixTimeMilliseconds())
-            : 0;
-        return timestamp < MinTimestamp ? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: must be {Forms}") : timestamp;
+    public static ulong? TryParseTimestamp(string text) =>
+        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number >= MinTimestamp ? number : null;
 
-        static ulong At(long milliseconds) =>
-            (ulong)TimestampLayout.Compose(Math.Clamp(milliseconds, 0, TimestampLayout.PhysicalCount - 1), 0);
+    /// <summary>Reads an age or a time of day, which may also be in the future.</summary>
+    public static async Task<(DateTimeOffset Time, ClusterClock Clock)> ParseTimeAsync(
+        string option, string text, TikvClient client, CancellationToken cancellation)
+    {
+        var askedAt = DateTimeOffset.UtcNow;
+        var clock = await client.GetClockAsync(cancellation);
+        var earliest = clock.TimeOf(MinTimestamp);
+        if (!text.All(char.IsAsciiDigit) && Durations.TryParse(text) is { } age && age <= clock.Time - earliest)
+            return (clock.Time - age, clock);
+        var zoned = text.Replace("Z", "+00:00", StringComparison.Ordinal);
+        if (!DateTimeOffset.TryParseExact(zoned, _formats, CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
+            || time < earliest)
+            throw new CommandException(ExitCode.BadUsage, $"{option} {text}: must be {Forms}");
+        if (clock.Time < askedAt - _maxClockDifference || clock.Time > DateTimeOffset.UtcNow + _maxClockDifference)
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{option} {text}: the cluster's clock shows {clock.Time:u}, but this machine's clock {askedAt:u}. "
+                    + "Correct the wrong one, or give an age or a timestamp");
+        }
+
+        return (time, clock);
     }
 }

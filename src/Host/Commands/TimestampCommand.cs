@@ -14,7 +14,7 @@ internal static class TimestampCommand
         var given = new Argument<ulong?>("TIMESTAMP")
         {
             Arity = ArgumentArity.ZeroOrOne,
-            Description = "Timestamp to explain, without asking PD (default: request a new one)",
+            Description = "Timestamp to explain, without asking PD how far it was ahead of the time of day (default: request a new one)",
         };
         given.Validators.Add(result =>
         {
@@ -28,13 +28,13 @@ internal static class TimestampCommand
             var output = common.Output(parsed);
             if (parsed.GetValue(given) is { } timestamp)
             {
-                Print(output, (long)timestamp);
+                Print(output, (long)timestamp, clock: null);
             }
             else
             {
                 await using var tikv = await common.ConnectAsync(parsed, cancellation);
                 var admin = tikv.Admin;
-                Print(output, (long)await admin.GetTimestampAsync(cancellation));
+                Print(output, (long)await admin.GetTimestampAsync(cancellation), await tikv.GetClockAsync(cancellation));
             }
 
             output.Flush();
@@ -43,14 +43,13 @@ internal static class TimestampCommand
         return command;
     }
 
-    /// <summary>Returns the time at which PD issued the timestamp, in UTC.</summary>
-    public static string Time(long timestamp) => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical(timestamp))
-        .ToString("yyyy-MM-dd HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+    /// <summary>Formats a time in UTC.</summary>
+    public static string Time(DateTimeOffset time) => time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
-    private static void Print(Output output, long timestamp)
+    private static void Print(Output output, long timestamp, ClusterClock? clock)
     {
         var (physical, logical) = (TimestampLayout.Physical(timestamp), TimestampLayout.Logical(timestamp));
-        var time = Time(timestamp);
+        var time = Time(clock?.TimeOf((ulong)timestamp) ?? DateTimeOffset.FromUnixTimeMilliseconds(physical));
         if (output.Json)
         {
             output.JsonLine(json =>

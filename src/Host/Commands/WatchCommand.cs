@@ -68,7 +68,8 @@ internal sealed class WatchCommand
                 : WatchCursor.At(await PastTimes.ParseAsync(_from.Name, from, client, cancellation)),
         };
         var output = OpenOutput(parsed);
-        var printer = new WatchPrinter(output, options, parsed.GetValue(_progress), bytes => _keys.Format(parsed, bytes.Span));
+        var clock = await client.GetClockAsync(cancellation);
+        var printer = new WatchPrinter(output, clock, options, parsed.GetValue(_progress), bytes => _keys.Format(parsed, bytes.Span));
         var (cursor, left) = (options.From, parsed.GetValue(_limit));
         try
         {

@@ -6,7 +6,8 @@ namespace TiKvActors.Host.Commands;
 
 /// <summary>Prints the updates of a watch: a line for each change, or a line of JSON for each update.</summary>
 /// <param name="format">Formats a key or a value.</param>
-internal sealed class WatchPrinter(Output output, WatchOptions options, bool showsProgress, Func<TikvBytes, string> format)
+internal sealed class WatchPrinter(
+    Output output, ClusterClock clock, WatchOptions options, bool showsProgress, Func<TikvBytes, string> format)
 {
     /// <summary>The last message about the state of the watch.</summary>
     private string? _state;
@@ -74,5 +75,5 @@ internal sealed class WatchPrinter(Output output, WatchOptions options, bool sho
 
     private static bool IsOfRange(KeyChange change) => change.Kind is ChangeKind.DeleteRange or ChangeKind.Reset;
 
-    private static string TimeOf(ulong timestamp) => timestamp == 0 ? "-" : TimestampCommand.Time((long)timestamp);
+    private string TimeOf(ulong timestamp) => timestamp == 0 ? "-" : TimestampCommand.Time(clock.TimeOf(timestamp));
 }

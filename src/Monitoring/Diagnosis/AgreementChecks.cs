@@ -34,6 +34,14 @@ internal static class AgreementChecks
         long Offset(NodeReport node) => node.ClockOffsetMillis - middle.ClockOffsetMillis;
     }
 
+    /// <summary>Reports timestamps that are ahead of the clocks. That is only a note, because they can never go back.</summary>
+    public static Finding? Timestamps(long leadMillis) => leadMillis <= MaxOffsetMillis ? null : Found(
+        Severity.Note, Checks.Clocks,
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"timestamps are {leadMillis / 1000.0:0} s ahead of the time of day, after a clock that was ahead or a restore"),
+        "restores and flashbacks allow for that. In other programs, such as TiDB, name past moments by their timestamps");
+
     /// <param name="status">Null if PD's view of the versions is not known.</param>
     public static Finding? Versions(IReadOnlyList<NodeReport> nodes, ClusterVersionStatus? status)
     {

@@ -21,6 +21,7 @@ internal static class ClusterDiagnosis
             .. ResourceChecks.Run([.. answered.Where(n => !outage.Explains(n))]),
             .. KeyspaceChecks.Run(report),
             AgreementChecks.Clocks(answered),
+            AgreementChecks.Timestamps(report.Timeline?.Lead ?? 0),
             AgreementChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
             .. AgreementChecks.Settings(answered),
             .. BackupChecks.Run(report),

@@ -14,7 +14,7 @@ namespace TiKvActors.Placement.Backups;
 /// Keeps the backup schedules, and decides when their backups begin, are retried, and are given up. A backup's name is durable before its
 /// first attempt, so the next incarnation of PD resumes it. Records are replaced, not changed, so responses may share them.
 /// </summary>
-internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspaces)
+internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspaces, TimelineTable timeline)
 {
     private const int MaxSchedules = 64;
     private const int MaxRunning = 2;
@@ -40,7 +40,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     public void List(ListBackupSchedulesRequest request, PdCall<ListBackupSchedulesResponse> call)
     {
         call.Response.Schedules.AddRange(All.Select(schedule => StatusOf(schedule, call.Wall)));
-        call.Response.NowMillis = call.Wall;
+        call.Response.NowMillis = call.Wall - timeline.Lead;
     }
 
     public void Add(AddBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
@@ -57,7 +57,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         else if (_schedules.Count >= MaxSchedules)
             call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxSchedules} backup schedules");
         else
-            Record(new BackupScheduleRecord { Spec = spec, AddedAt = call.Wall, NextAt = CronTimes.Next(spec.Cron, call.Wall) }, call);
+            Record(new BackupScheduleRecord { Spec = spec, AddedAt = call.Wall, NextAt = NextTime(spec.Cron, call.Wall) }, call);
     }
 
     public void Update(ChangeBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
@@ -115,7 +115,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         foreach (var schedule in waiting.OrderBy(s => Math.Max(s.Current.StartedAt, s.RetryAt)).Take(MaxRunning - _running.Count))
         {
             _running.Add(schedule.Current.Name, new BackupRunProgress());
-            orders.Add(new StartBackup(schedule.Current.Name, schedule.Spec, new BackupSeries(cluster.Id, schedule.Spec)));
+            orders.Add(new StartBackup(schedule.Current.Name, schedule.Spec, SeriesOf(schedule.Spec, wall)));
         }
 
         return orders;
@@ -160,13 +160,40 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             _schedules.Remove(changed.Name);
     }
 
+    /// <summary>Returns PD's time at which a schedule is due next. A cron expression names times of day.</summary>
+    private long NextTime(string cron, long after) =>
+        Math.Min(CronTimes.Never, CronTimes.Next(cron, after - timeline.Lead) + timeline.Lead);
+
+    /// <summary>Returns a series whose backups don't age by the jumps of PD's time.</summary>
+    private BackupSeries SeriesOf(BackupScheduleSpec spec, long wall)
+    {
+        var keepMillis = timeline.Read().WithJumps(spec.KeepMillis, wall);
+        return new BackupSeries(cluster.Id, new BackupScheduleSpec(spec) { KeepMillis = keepMillis });
+    }
+
+    /// <summary>Returns a copy for people, with times of day instead of PD's times.</summary>
+    private BackupScheduleRecord WithTimesOfDay(BackupScheduleRecord schedule)
+    {
+        var known = timeline.Read();
+        var shown = new BackupScheduleRecord(schedule) { AddedAt = TimeOfDay(schedule.AddedAt) };
+        foreach (var run in shown.History.Append(shown.Current).Append(shown.LastGood).OfType<BackupRun>())
+        {
+            run.StartedAt = TimeOfDay(run.StartedAt);
+            run.EndedAt = TimeOfDay(run.EndedAt);
+        }
+
+        return shown;
+
+        long TimeOfDay(long pdTime) => known.TimeOf(Timeline.FirstTimestampOf(pdTime));
+    }
+
     private static bool IsDue(BackupScheduleRecord schedule, long wall) =>
         schedule is { IsPaused: false, Current: null } && wall >= (schedule.Failures > 0 ? schedule.RetryAt : schedule.NextAt);
 
-    private static bool IsOverdue(BackupScheduleRecord schedule, long wall)
+    private bool IsOverdue(BackupScheduleRecord schedule, long wall)
     {
-        var due = CronTimes.Next(schedule.Spec.Cron, Math.Max(schedule.LastGood?.StartedAt ?? schedule.AddedAt, schedule.ResumedAt));
-        return !schedule.IsPaused && wall >= Math.Max(CronTimes.Next(schedule.Spec.Cron, due), due + GraceMillis);
+        var due = NextTime(schedule.Spec.Cron, Math.Max(schedule.LastGood?.StartedAt ?? schedule.AddedAt, schedule.ResumedAt));
+        return !schedule.IsPaused && wall >= Math.Max(NextTime(schedule.Spec.Cron, due), due + GraceMillis);
     }
 
     private void BeginRun(BackupScheduleRecord schedule, long wall)
@@ -174,7 +201,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         // Names have whole seconds. They must ascend even if the clock of a new PD node is behind.
         var start = schedule.History is [var last, ..] ? Math.Max(wall, ((last.StartedAt / 1000) + 1) * 1000) : wall;
         schedule.Current = new BackupRun { Name = new BackupSeries(cluster.Id, schedule.Spec).NameAt(start), StartedAt = start };
-        schedule.NextAt = CronTimes.Next(schedule.Spec.Cron, wall);
+        schedule.NextAt = NextTime(schedule.Spec.Cron, wall);
     }
 
     private static void EndRun(BackupScheduleRecord schedule, long wall)
@@ -208,13 +235,14 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             { Current: not null } => State.Waiting,
             _ => State.Idle,
         };
+        var nextAt = state == State.Failing ? Math.Max(schedule.RetryAt, wall) : schedule.IsPaused ? 0 : schedule.NextAt;
         return new BackupScheduleStatus
         {
-            Record = schedule,
+            Record = WithTimesOfDay(schedule),
             State = state,
             Progress = progress,
             IsOverdue = IsOverdue(schedule, wall),
-            NextAt = state == State.Failing ? Math.Max(schedule.RetryAt, wall) : schedule.IsPaused ? 0 : schedule.NextAt,
+            NextAt = nextAt == 0 ? 0 : nextAt - timeline.Lead,
         };
     }
 }

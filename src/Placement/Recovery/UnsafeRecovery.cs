@@ -37,6 +37,9 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     private IReadOnlyDictionary<ulong, ulong> _heirs = RecoveryPlan.Empty.Heirs;
     private TimeSpan? _lastRequestAt;
 
+    /// <summary>The lost stores for which this incarnation has recorded that writes are lost.</summary>
+    private HashSet<ulong> _recordedLoss = [];
+
     /// <summary>
     /// Returns whether a caller is recovering regions. The stores report at different times, so their reports fit together only while
     /// regions neither merge nor move.
@@ -81,6 +84,12 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
                 (store, region) => _heirs.GetValueOrDefault(region) == store ? ulong.MaxValue : _reports.LearnerIndex(store, region));
             if (request.Confirmed)
                 _heirs = plan.Heirs;
+        }
+
+        if (request.Confirmed && plan.Regions.Count + plan.LostRanges.Count > 0 && !_recordedLoss.SetEquals(lost))
+        {
+            events.Add(new WritesLost());
+            _recordedLoss = lost;
         }
 
         answer.HeardAt.Add(FindLastContacts(plan, lost));

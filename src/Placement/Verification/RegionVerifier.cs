@@ -14,7 +14,8 @@ namespace TiKvActors.Placement.Verification;
 /// verdict. A running verification is lost when PD restarts. See "Verifying replicas" in docs/internals/architecture.md.
 /// </summary>
 internal sealed class RegionVerifier(
-    ClusterInfo cluster, StoreTable stores, RegionTable regions, ReplicaHealth health, OperatorController controller)
+    ClusterInfo cluster, StoreTable stores, RegionTable regions, ReplicaHealth health, OperatorController controller,
+    TimelineTable timeline)
 {
     /// <summary>The number of ended verifications for which administrators can ask.</summary>
     private const int MaxEnded = 256;
@@ -71,7 +72,7 @@ internal sealed class RegionVerifier(
             return running.Result.Id;
         // PD's time never goes back, so a report for an earlier incarnation matches no verification of this one.
         _lastId = Math.Max(_lastId + 1, (ulong)wall);
-        var expiredAt = (ulong)(wall / 1000 + (long)_expiryMargin.TotalSeconds);
+        var expiredAt = (ulong)((wall - timeline.Lead) / 1000 + (long)_expiryMargin.TotalSeconds);
         running = new Running(new RegionVerification { Id = _lastId, Region = info.Region }, expiredAt, now);
         _running.Add(info.Region.Id, running);
         AskIfDue(running, now);

@@ -61,12 +61,13 @@ internal sealed class LiveViews
             try
             {
                 await using var client = new TikvClient(options);
+                var clock = await client.GetClockAsync(End.Token);
                 await foreach (var update in client.WatchAsync(
                     WatchRange.Prefix(prefix.Key), new() { Raw = prefix.Kind == KeyKind.Raw }, End.Token))
                 {
                     State = update.Kind != UpdateKind.Changes ? State with { HasBegun = true, WaitingFor = update.WaitingFor } : State with
                     {
-                        Latest = [.. update.Changes.Reverse().Select(Show).Concat(State.Latest).Take(MaxChanges)],
+                        Latest = [.. update.Changes.Reverse().Select(change => Show(change, clock)).Concat(State.Latest).Take(MaxChanges)],
                         Count = State.Count + update.Changes.Count,
                     };
                 }
@@ -77,8 +78,8 @@ internal sealed class LiveViews
             }
         }
 
-        private static ShownChange Show(KeyChange change) => new(
-            change.CommitTimestamp == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Format.MillisOf(change.CommitTimestamp),
+        private static ShownChange Show(KeyChange change, ClusterClock clock) => new(
+            (change.CommitTimestamp == 0 ? DateTimeOffset.UtcNow : clock.TimeOf(change.CommitTimestamp)).ToUnixTimeMilliseconds(),
             change.Kind, change.Key.ToArray(),
             change.Kind is ChangeKind.Put or ChangeKind.Delete ? Format.Preview(change.Value.Span)
                 : $"up to {(change.EndKey.IsEmpty ? "(last)" : Format.Preview(change.EndKey.Span))}");

@@ -35,7 +35,7 @@ internal static class Format
     public static string DateAndTime(long millis) => Invariant($"{DateTimeOffset.FromUnixTimeMilliseconds(millis):yyyy-MM-dd HH:mm:ss}");
 
     /// <summary>Returns the time of a timestamp, in milliseconds since 1970.</summary>
-    public static long MillisOf(ulong timestamp) => TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue));
+    public static long MillisOf(ulong timestamp, Timeline? timeline) => (timeline ?? new Timeline()).TimeOf(timestamp);
 
     /// <summary>Writes a value of an enumeration as words in lower case.</summary>
     public static string Words(Enum value) =>

@@ -167,6 +167,28 @@ public sealed class BackupSchedulerTests
         Assert.Null(Add(s => s.Name = "hourly"));
     }
 
+    [Fact]
+    public void Jump_of_the_timestamps_neither_expires_backups_nor_moves_the_schedule()
+    {
+        Send(Change.Remove);
+        Assert.Null(Add(s => s.KeepMillis = TimeSpan.MillisecondsPerDay));
+        var first = Started(After(minutes: 30));
+        Complete(first);
+        var oneOClock = _pd.Wall;
+        _pd.Time += TimeSpan.FromDays(30, minutes: 20);
+        _pd.State.Timeline.NoteClock(default, oneOClock, _pd.Wall, next: 0);
+
+        var second = Assert.IsType<StartBackup>(Assert.Single(After()));
+        Complete(second.Name);
+
+        Assert.Empty(second.Series.Expired([first], [], second.Name));
+        Assert.Equal((oneOClock, oneOClock + TimeSpan.MillisecondsPerHour), (Status.Record.LastGood.StartedAt, Status.NextAt));
+        Assert.Empty(After(minutes: 59));
+        Complete(Started(After(minutes: 1)));
+        var nextDay = Assert.IsType<StartBackup>(Assert.Single(After(minutes: 24 * 60)));
+        Assert.Equal([first], nextDay.Series.Expired([first], [], nextDay.Name));
+    }
+
     private static string Started(IReadOnlyList<BackupOrder> orders) => Assert.IsType<StartBackup>(Assert.Single(orders)).Name;
 
     /// <returns>The refusal, or null.</returns>

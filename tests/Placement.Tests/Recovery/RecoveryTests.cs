@@ -63,6 +63,19 @@ public sealed class RecoveryTests
     }
 
     [Fact]
+    public void Recovery_ends_the_history_once()
+    {
+        var before = _pd.Timeline.Read().LastMark;
+        Until(_ => _ignoring.Count > 0, confirmed: true, false, 4, 5);
+        var after = _pd.Timeline.Read().LastMark;
+        Recover(confirmed: true, false, 4, 5);
+        Restart();
+
+        Assert.Contains("unsafe recovery", _pd.Timeline.Read().WhyLost(before, 0));
+        Assert.Null(_pd.Timeline.Read().WhyLost(after, 0));
+    }
+
+    [Fact]
     public void Nothing_changes_without_confirmation()
     {
         var events = _journal.Count;

@@ -1,0 +1,131 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Placement.Identity;
+
+/// <summary>Records the cluster's <see cref="Timeline"/> (docs/internals/timeline.md).</summary>
+internal sealed class TimelineTable(Incarnations incarnations)
+{
+    /// <summary>The number of eras, and of spans, that are kept. Older positions and times of day are refused.</summary>
+    private const int MaxItems = 256;
+
+    /// <summary>How far the lead of timestamps may change within a span.</summary>
+    private const long PrecisionMillis = 10;
+
+    /// <summary>A smaller change of the clock is taken for the difference between two good clocks.</summary>
+    private const long MinStepMillis = 2_000;
+
+    /// <summary>How far a window of an earlier build, which has no time of day, may have been ahead of a good clock.</summary>
+    private const long OldWindowMillis = 10_000;
+
+    /// <summary>The spans that the next window of timestamps makes durable.</summary>
+    private readonly List<ClockSpan> _unsaved = [];
+
+    /// <summary>The last call of <see cref="NoteClock"/>.</summary>
+    private (TimeSpan Now, long Time, ulong Next)? _noted;
+
+    public Timeline Saved { get; set; } = new();
+
+    /// <inheritdoc cref="Timeline.Lead"/>
+    public long Lead => LastSpan?.Lead ?? 0;
+
+    private ClockSpan? LastSpan => _unsaved.LastOrDefault() ?? Saved.Spans.LastOrDefault();
+
+    private ulong WindowEnd => Timeline.FirstTimestampOf(incarnations.TimestampWindowEnd);
+
+    /// <summary>Returns a copy that has the newest spans, too.</summary>
+    public Timeline Read() => new(Saved) { Spans = { _unsaved } };
+
+    public void Get(GetTimelineRequest request, PdCall<GetTimelineResponse> call)
+    {
+        call.Response.Timeline = Read();
+        call.Response.WindowEnd = WindowEnd;
+        call.Response.Time = call.Wall - Lead;
+        if (!request.Marks)
+            return;
+        call.Events.Add(new TimelineMarked());
+        call.Response.Timeline.Eras[^1].Marks++;
+    }
+
+    /// <summary>Begins a span if PD has just started, or if timestamps no longer keep their distance from the time of day.</summary>
+    /// <param name="now">Monotonic.</param>
+    /// <param name="time">The time of day.</param>
+    /// <param name="pdTime">The time that timestamps follow.</param>
+    /// <param name="next">The lowest timestamp that was not issued yet.</param>
+    public void NoteClock(TimeSpan now, long time, long pdTime, ulong next)
+    {
+        var isFirst = _noted is null;
+        var isStep = _noted is { } before
+            ? Math.Abs(time - before.Time - (now - before.Now).TotalMilliseconds) > MinStepMillis
+            : time < TimeOfLastWindow() - MinStepMillis;
+        _noted = (now, time, next);
+        var reached = Math.Max(pdTime, TimestampLayout.Physical((long)(LastSpan?.First ?? 0)));
+        var isRaised = TimestampLayout.Physical((long)next) > reached + PrecisionMillis;
+        var lead = pdTime - time;
+        if (!isFirst && !isStep && !isRaised && Math.Abs(lead - Lead) <= PrecisionMillis)
+            return;
+        var first = Math.Max(next, Timeline.FirstTimestampOf(pdTime));
+        Append(_unsaved, new ClockSpan { Time = time, Lead = lead, First = first, FollowsStep = isStep });
+    }
+
+    /// <summary>Adds to a window what the timeline has to persist.</summary>
+    public TimestampWindowExtended AddTo(TimestampWindowExtended window) =>
+        new(window) { NextTimestamp = _noted?.Next ?? 0, Time = _noted?.Time ?? 0, Spans = { _unsaved } };
+
+    public void Apply(IncarnationStarted started) => BeginEra(new Era { Id = IdOf(started.Id.Span) });
+
+    public void Apply(TimestampWindowExtended window)
+    {
+        // An earlier build has written the event.
+        if (window.Time == 0)
+            return;
+        Saved.LastTime = window.Time;
+        var era = Saved.Eras[^1];
+        era.SureUntil = window.NextTimestamp;
+        foreach (var span in window.Spans)
+        {
+            if (era.Begin == 0)
+                era.Begin = span.First;
+            _unsaved.Remove(span);
+            Append(Saved.Spans, span);
+        }
+    }
+
+    public void ApplyRelease()
+    {
+        if (Saved.Eras is [.., var era])
+            era.SureUntil = ulong.MaxValue;
+    }
+
+    public void ApplyMark() => Saved.Eras[^1].Marks++;
+
+    public void ApplyLoss()
+    {
+        var last = Saved.Eras[^1];
+        BeginEra(new Era { Id = last.Id + 2, Begin = last.Begin == 0 ? 0 : WindowEnd, SureUntil = last.SureUntil, FollowsLoss = true });
+    }
+
+    private long TimeOfLastWindow() => Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd - OldWindowMillis;
+
+    private void BeginEra(Era era)
+    {
+        era.PreviousEnd = WindowEnd;
+        Saved.Eras.Add(era);
+        if (Saved.Eras.Count > MaxItems)
+            Saved.Eras.RemoveAt(0);
+    }
+
+    private static void Append(IList<ClockSpan> spans, ClockSpan span)
+    {
+        spans.Add(span);
+        if (spans.Count <= MaxItems)
+            return;
+        spans.RemoveAt(0);
+        spans[0] = new ClockSpan(spans[0]) { FollowsStep = true };
+    }
+
+    /// <summary>Returns an odd number, so that no id is 0.</summary>
+    private static ulong IdOf(ReadOnlySpan<byte> incarnation) => BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(incarnation)) | 1;
+}
