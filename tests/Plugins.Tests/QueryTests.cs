@@ -1,7 +1,9 @@
+using System.Text;
 using Akka.Hosting;
 using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
 using Akka.Streams.Dsl;
+using TiKvActors.Client;
 using TiKvActors.Persistence;
 
 namespace TiKvActors.Plugins.Tests;
@@ -50,6 +52,38 @@ public sealed class QueryTests(SharedCluster shared)
         Assert.All(seen[0].GroupBy(e => e.PersistenceId, e => (int)e.SequenceNr), own => Assert.Equal(Enumerable.Range(1, 10), own));
         Assert.Equal((1000, 100), ((await all).Distinct().Count(), (await ids).Distinct().Count()));
         Assert.Equal(["7.9", "7.10"], await one);
+    }
+
+    [Fact]
+    public async Task Live_queries_fail_when_the_journal_gets_another_history()
+    {
+        var (journal, other) = (shared.NewJournal(), shared.NewJournal());
+        await using var app = await Application.StartAsync(akka => akka.WithTikvPersistence(journal));
+        await using var otherApp = await Application.StartAsync(akka => akka.WithTikvPersistence(other));
+        await app.Entity("a").PersistAsync(Red("paid bob"));
+        await otherApp.Entity("a").PersistAsync(Red("paid carol"), Red("thanked carol"));
+        await otherApp.EventsAsync(otherApp.Queries.CurrentEventsByTag("red"));
+        var queues = new[] { app.Queries.EventsByTag("red"), app.Queries.EventsByPersistenceId("a", 0, long.MaxValue) }
+            .Select(query => query.RunWith(Sink.Queue<EventEnvelope>(), app.System)).ToList();
+        foreach (var queue in queues)
+            Assert.Equal("paid bob", (await queue.PullAsync().WaitAsync(Application.Patience)).Value.Event);
+
+        await using var client = await TikvClient.ConnectAsync(shared.Cluster.ConnectionString);
+        await client.Transactions.RunAsync(async transaction =>
+        {
+            foreach (var pair in await transaction.ScanPrefixAsync(other.KeyPrefix!).ToListAsync())
+            {
+                byte[] key = [.. Encoding.UTF8.GetBytes(journal.KeyPrefix!), .. pair.Key.AsSpan(other.KeyPrefix!.Length)];
+                await transaction.PutAsync(key, pair.Value);
+            }
+        });
+        await app.Entity("b").PersistAsync(Red("wakes the query"));
+
+        foreach (var queue in queues)
+        {
+            var error = await Assert.ThrowsAnyAsync<Exception>(() => queue.PullAsync().WaitAsync(Application.Patience));
+            Assert.Contains("set back", error.GetBaseException().Message);
+        }
     }
 
     [Fact]

@@ -16,10 +16,14 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
     public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfIndexAsync(
         IndexName index, Offset? offset, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
+        Delivered? delivered = null;
         await foreach (var (first, pointers) in FollowAsync(index, offset, cancellationToken).ConfigureAwait(false))
         {
             var rows = await store.RetryAsync(() => store.Events.ReadAsync(pointers, cancellationToken), cancellationToken)
                 .ConfigureAwait(false);
+            await CheckAsync(delivered, cancellationToken).ConfigureAwait(false);
+            if (rows[^1] is { } lastRow)
+                delivered = new Delivered(pointers[^1], lastRow);
             yield return rows.SelectMany(
                 (row, i) => row is null ? [] : Envelopes(first + i, pointers[i].PersistenceId, pointers[i].SequenceNr, row));
         }
@@ -29,15 +33,21 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         string id, long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         from = Math.Max(1, from);
+        Delivered? delivered = null;
         using var changes = store.SignalOf(id);
         do
         {
             var last = Math.Min(to, await store.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false));
+            if (last < delivered?.Pointer.SequenceNr)
+                throw SetBack(delivered.Pointer);
             while (from <= last)
             {
                 // Each page has a snapshot of its own, because the consumer may take longer than a snapshot lasts.
                 var page = await store.ReadEventsAsync(id, from, last, cancellationToken).FirstOrDefaultAsync(cancellationToken)
                     .ConfigureAwait(false);
+                await CheckAsync(delivered, cancellationToken).ConfigureAwait(false);
+                if (page is not null)
+                    delivered = new Delivered(new Pointer { PersistenceId = id, SequenceNr = page[^1].SequenceNr }, page[^1].Row);
                 from = (page?[^1].SequenceNr ?? last) + 1;
                 yield return page?.SelectMany(stored => Envelopes(stored.SequenceNr, id, stored.SequenceNr, stored.Row)) ?? [];
             }
@@ -50,12 +60,19 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
     {
         var head = await NumberAsync().ConfigureAwait(false);
         var after = Resolve(offset, head);
+        Pointer? previous = null;
         using var changes = store.SignalOf(index);
         while (true)
         {
             while (after < head)
             {
-                foreach (var some in Runs.Of(await ReadAsync(after).ConfigureAwait(false), pointer => pointer.Bytes))
+                // In another history, the last offset may belong to another event.
+                var overlap = previous is null ? 0 : 1;
+                var pointers = await ReadAsync(after - overlap).ConfigureAwait(false);
+                if (previous is not null && (pointers.Count == 1 || !previous.Equals(pointers[0])))
+                    throw SetBack(previous);
+                previous = pointers[^1];
+                foreach (var some in Runs.Of(pointers[overlap..], pointer => pointer.Bytes))
                 {
                     yield return (after + 1, some);
                     after += some.Length;
@@ -74,6 +91,21 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         Task<List<Pointer>> ReadAsync(long after) =>
             store.RetryAsync(() => store.Indexes.ReadAsync(index, after, head, cancellationToken), cancellationToken);
     }
+
+    /// <summary>Checks that the last event of a query is unchanged or deleted, so that the next ones are of the same history.</summary>
+    private async Task CheckAsync(Delivered? delivered, CancellationToken cancellationToken)
+    {
+        if (delivered is null)
+            return;
+        var rows = await store.RetryAsync(() => store.Events.ReadAsync([delivered.Pointer], cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
+        if (rows[0] is { } row && !row.Equals(delivered.Row))
+            throw SetBack(delivered.Pointer);
+    }
+
+    private static InvalidDataException SetBack(Pointer last) => new(
+        $"the journal was set back: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query has delivered it. "
+            + "Rebuild what was made of the query's events");
 
     /// <summary>Returns the offset after which a query begins.</summary>
     private static long Resolve(Offset? offset, long head) => offset switch
@@ -100,4 +132,6 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             await changes.WaitAsync(shortest, Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
         return refreshInterval is not null;
     }
+
+    private sealed record Delivered(Pointer Pointer, EventRow Row);
 }
