@@ -44,6 +44,8 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
             Leases.Set(lease);
         if (changes.CompactRevision > 0)
             Keys.Compact(changes.CompactRevision);
+        if (changes.SkipsTo > 0)
+            Keys.SkipTo(changes.SkipsTo);
     }
 
     public EtcdSnapshot ToSnapshot()

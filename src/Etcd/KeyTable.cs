@@ -89,6 +89,13 @@ internal sealed class KeyTable
         CompactRevision = revision;
     }
 
+    /// <summary>Goes on at a later revision, and drops all events. Clients of earlier revisions have to begin again.</summary>
+    public void SkipTo(long revision)
+    {
+        Revision = Math.Max(Revision + 1, revision);
+        Compact(Revision);
+    }
+
     /// <summary>Returns the oldest revision from which on the events fit into a size, or else the current one.</summary>
     public long OldestRevisionWithin(long bytes)
     {

@@ -1,4 +1,7 @@
 using System.Text;
+using Google.Protobuf;
+using Grpc.Core;
+using Grpc.Net.Client;
 using TiKvActors.Client;
 using Xunit.Abstractions;
 
@@ -76,6 +79,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await cluster[1].KillAsync();
         await cluster.RunAsync("ctl", "keyspace", "create", "shop");
         var before = await FillAsync(cluster.Endpoints);
+        var cursor = await FirstCursorAsync(cluster.Endpoints);
         await cluster[0].KillAsync();
         await cluster[2].KillAsync();
 
@@ -91,6 +95,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await SucceedsAsync(cluster, "ctl", "unsafe", "recover", $"{stores[0]}", $"{stores[1]}", "--yes");
         await AssertIntactAsync(cluster.Endpoints, before);
         Assert.Contains("shop", await cluster.RunAsync("ctl", "keyspace", "list"));
+        await AssertNewHistoryAsync(cluster.PdOf(2), cursor);
 
         // Together, the lost nodes have a majority of everything as they know it.
         await Task.WhenAll(new[] { 0, 1 }.Select(node => AssertEndsAsync(cluster.Launch(node), "has been removed from cluster")));
@@ -190,6 +195,28 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
 
         await AssertEndsAsync(cluster.Launch(0, "--role pd"), "a meta group that was given up for lost");
         await AssertIntactAsync(cluster.PdOf(1), before);
+    }
+
+    private static async Task<WatchCursor?> FirstCursorAsync(string endpoints, WatchCursor? from = null)
+    {
+        await using var client = await TikvClient.ConnectAsync(endpoints);
+        await using var watch = new Watches.TestWatch(client, new WatchOptions { From = from });
+        return (await watch.UntilAsync(update => update.Kind == UpdateKind.Progress)).Cursor;
+    }
+
+    /// <summary>Checks that neither a cursor nor a revision of etcd from before a recovery is accepted.</summary>
+    private static async Task AssertNewHistoryAsync(string endpoint, WatchCursor? before)
+    {
+        var lost = await Assert.ThrowsAsync<HistoryLostException>(() => FirstCursorAsync(endpoint, before));
+        Assert.Contains("unsafe recovery", lost.Message);
+        Assert.NotNull(await FirstCursorAsync(endpoint, await FirstCursorAsync(endpoint)));
+
+        using var channel = GrpcChannel.ForAddress($"http://{endpoint}");
+        var etcd = new Protocol.Etcdserverpb.KV.KVClient(channel);
+        var key = ByteString.CopyFromUtf8("k");
+        await etcd.PutAsync(new() { Key = key });
+        var refusal = await Assert.ThrowsAsync<RpcException>(async () => await etcd.RangeAsync(new() { Key = key, Revision = 2 }));
+        Assert.Contains("compacted", refusal.Message);
     }
 
     private ServerCluster NewCluster(int nodes) => new(nodes, print) { Root = _root.Path, Settings = Impatient };

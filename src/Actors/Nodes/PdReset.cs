@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Meta;
 using TiKvActors.Protocol;
@@ -190,12 +191,9 @@ public sealed class PdReset
         PutRecord(rows, MemberTable.Record, members, table.ToByteString());
         if (Kept(MembershipActor.Record) is { } incarnation)
             PutRecord(rows, MembershipActor.Record, incarnation, incarnation.Value);
-        MetaStateMachine.AppendNext(PdSettings.PersistenceId, rows, new MetaEvent
-        {
-            SerializerId = ProtocolSerializer.Id,
-            SerializerManifest = Manifests.Of(reset),
-            Payload = reset.ToByteString(),
-        });
+        AppendEvent(rows, PdSettings.PersistenceId, reset);
+        // A number that grows with the time also passes the revisions of an earlier reset, which a node without PD's state doesn't know.
+        AppendEvent(rows, EtcdKeeper.JournalId, new EtcdChanged { SkipsTo = reset.TimeMillis * TimeSpan.MicrosecondsPerMillisecond });
 
         var region = MetaAdmission.FirstConfiguration([Member]);
         region.RegionEpoch.ConfVer = (_group?.RegionEpoch.ConfVer ?? 0) + SkippedRevisions;
@@ -205,6 +203,14 @@ public sealed class PdReset
         _engines.Data.Write(batch);
         _engines.Data.Sync();
     }
+
+    private static void AppendEvent(MetaBatch rows, string persistenceId, IMessage @event) =>
+        MetaStateMachine.AppendNext(persistenceId, rows, new MetaEvent
+        {
+            SerializerId = ProtocolSerializer.Id,
+            SerializerManifest = Manifests.Of(@event),
+            Payload = @event.ToByteString(),
+        });
 
     private static void PutRecord(MetaBatch rows, string name, MetaRecord? old, ByteString value) => rows.Put(
         MetaRegion.Record(name), new MetaRecord { Revision = (old?.Revision ?? 0) + SkippedRevisions, Value = value }.ToByteArray());

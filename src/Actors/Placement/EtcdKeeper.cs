@@ -26,6 +26,8 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
 
     private sealed record JournalEnd(long SequenceNr);
 
+    public const string JournalId = "pd-etcd";
+
     /// <summary>The size of the events after which a snapshot is saved, however few they are.</summary>
     private const long SnapshotBytes = 16 << 20;
 
@@ -60,7 +62,7 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
 
     public static EtcdResponse NotServing => new() { Error = EtcdError.NotServing };
 
-    public override string PersistenceId => "pd-etcd";
+    public override string PersistenceId => JournalId;
 
     public ITimerScheduler Timers { get; set; } = null!;
 
