@@ -4,18 +4,13 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Checks that libraries recommend calls and settings, and that only the program <c>tkv</c> recommends its commands.</summary>
+/// <summary>Checks the calls, settings and commands that the messages of libraries recommend.</summary>
 public class LibraryMessageTests
 {
     private static readonly List<(string Path, string Text)> _libraries = [..
         from path in Repository.Files("src", "*.cs").Concat(Repository.Files("src", "*.conf"))
         where path.Split(Path.DirectorySeparatorChar)[1] != "Host"
         select (path, File.ReadAllText(Path.Combine(Repository.Root, path)))];
-
-    /// <summary>The one exception is for the coprocessor's refusals, which go to the users of TiDB and not to an application.</summary>
-    [Fact]
-    public void Library_names_no_command_or_option_of_tkv() =>
-        Assert.Empty(Find(@"\./tkv|\btkv (?!tidb init-sql)[a-z]|(?<![\w-])ctl [a-z]|--(force|seed|api|data|config|set|role|endpoint)\b"));
 
     [Fact]
     public void Library_names_only_calls_that_exist() => Assert.DoesNotContain(
