@@ -5,11 +5,12 @@ namespace TiKvActors.Etcd;
 
 /// <summary>
 /// One incarnation of the server. It executes the waiting requests in rounds, one round at a time. A round's answers leave only after the
-/// journal has confirmed that no other incarnation has written to it (docs/internals/adr/0012-etcd.md). All times are monotonic.
+/// journal has confirmed that no other incarnation has written to it (docs/internals/adr/0012-etcd.md). Its calls take monotonic times.
 /// </summary>
 /// <param name="store">The state that was recovered from the journal.</param>
 /// <param name="header">The header of responses, without a revision.</param>
-internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header)
+/// <param name="startedAt">The time of day at which this incarnation begins.</param>
+internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header, DateTimeOffset startedAt)
 {
     /// <summary>How often <see cref="TryBeginRound"/> has to be called while <see cref="NeedsTicks"/> is true.</summary>
     public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
@@ -31,10 +32,10 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
     private bool _isInRound;
 
     /// <summary>
-    /// Whether an earlier incarnation may still renew leases. Renewals are not in the journal, so the TTLs can start only after a write
-    /// has fenced that incarnation.
+    /// Whether the first round must write before it serves. Renewals are not in the journal, so TTLs can start only after a write has
+    /// fenced the earlier incarnation. That write also skips revisions, because the journal may be an old copy that was put back.
     /// </summary>
-    private bool _mustFence = store.Leases.Count > 0;
+    private bool _mustFence = store.Leases.Count > 0 || store.Keys.Revision > 1;
 
     public bool NeedsTicks => store.Leases.Count > 0 || _polls.Count > 0;
 
@@ -67,7 +68,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         if (_isInRound)
             return false;
         store.Leases.AdvanceTo(now);
-        changes = _mustFence ? new EtcdChanged() : ExecuteRound(now);
+        changes = _mustFence ? SkipRevisions() : ExecuteRound(now);
         return _isInRound = changes is not null || _answers.Count > 0;
     }
 
@@ -91,6 +92,13 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         _queue.Select(q => q.Caller).Concat(_polls.Values.Select(p => p.Caller))
             .Select(caller => (caller, new EtcdResponse { Error = EtcdError.NotServing }))
             .Concat(_answers.Select(a => (a.Caller, new EtcdResponse { Error = EtcdError.Undetermined })));
+
+    private EtcdChanged SkipRevisions()
+    {
+        var skip = EtcdStore.SkipUntil(startedAt);
+        store.Replay(skip);
+        return skip;
+    }
 
     private EtcdChanged? ExecuteRound(TimeSpan now)
     {

@@ -35,6 +35,10 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
         return taken is { Keys.Count: 0, Leases.Count: 0, CompactRevision: 0 } ? null : taken;
     }
 
+    /// <summary>Returns the change that skips all revisions that any history can have used by a time: one for each microsecond.</summary>
+    public static EtcdChanged SkipUntil(DateTimeOffset time) =>
+        new() { SkipsTo = time.ToUnixTimeMilliseconds() * TimeSpan.MicrosecondsPerMillisecond };
+
     /// <summary>Repeats the changes of an earlier incarnation.</summary>
     public void Replay(EtcdChanged changes)
     {
@@ -44,8 +48,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
             Leases.Set(lease);
         if (changes.CompactRevision > 0)
             Keys.Compact(changes.CompactRevision);
-        if (changes.SkipsTo > 0)
-            Keys.SkipTo(changes.SkipsTo);
+        Keys.SkipTo(changes.SkipsTo);
     }
 
     public EtcdSnapshot ToSnapshot()

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Etcdserverpb;
 using TiKvActors.Protocol.Mvccpb;
 
 namespace TiKvActors.Etcd;
@@ -22,11 +23,23 @@ internal sealed class EventPoll(EtcdPoll poll)
         if (Found.ThroughRevision == keys.Revision)
             return false;
         var next = Found.ThroughRevision + 1;
-        var isCompacted = poll.Watches.ToLookup(watch => Math.Max(watch.StartRevision, next) < keys.CompactRevision);
-        Found.CompactedWatchIds.AddRange(isCompacted[true].Select(watch => watch.WatchId));
-        (Found.CompactRevision, Found.ThroughRevision) = (keys.CompactRevision, keys.Revision);
+        Found.CompactRevision = keys.CompactRevision;
+        Found.ThroughRevision = keys.Revision;
+        var watches = new List<WatchCreateRequest>();
+        foreach (var watch in poll.Watches)
+        {
+            var needed = Math.Max(watch.StartRevision, next);
+            var possible = keys.FirstWatchable(needed);
+            if (possible == needed)
+            {
+                watches.Add(watch);
+                continue;
+            }
 
-        var watches = isCompacted[false].ToList();
+            Found.CompactedWatchIds.Add(watch.WatchId);
+            Found.CompactRevision = Math.Max(Found.CompactRevision, possible);
+        }
+
         var first = watches.Select(watch => watch.StartRevision).Append(long.MaxValue).Min();
         var needsPrevious = watches.Exists(watch => watch.PrevKv);
         long bytes = 0;

@@ -15,6 +15,7 @@ internal sealed class KeyTable
     private readonly SortedSet<ByteString> _sorted = new(KeyInterval.Order);
     private readonly Dictionary<long, SortedSet<ByteString>> _byLease = [];
     private readonly List<Event> _history = [];
+    private readonly List<EtcdGap> _gaps = [];
 
     public long Revision { get; private set; } = 1;
 
@@ -86,14 +87,29 @@ internal sealed class KeyTable
         var count = IndexOf(revision);
         HistoryBytes -= _history.Take(count).Sum(SizeOf);
         _history.RemoveRange(0, count);
+        _gaps.RemoveAll(gap => gap.Before <= revision);
         CompactRevision = revision;
     }
 
-    /// <summary>Goes on at a later revision, and drops all events. Clients of earlier revisions have to begin again.</summary>
+    /// <summary>Goes on at a later revision. A client that names a skipped one has it from a history that was lost.</summary>
     public void SkipTo(long revision)
     {
-        Revision = Math.Max(Revision + 1, revision);
-        Compact(Revision);
+        if (revision <= Revision)
+            return;
+        _gaps.Add(new EtcdGap { After = Revision, Before = revision });
+        Revision = revision;
+    }
+
+    /// <summary>Returns false if the revision is compacted or skipped.</summary>
+    public bool CanRead(long revision) =>
+        revision >= CompactRevision && !_gaps.Exists(gap => gap.After < revision && revision < gap.Before);
+
+    /// <summary>Returns the first revision, from the given one on, at which a watch can begin.</summary>
+    public long FirstWatchable(long revision)
+    {
+        revision = Math.Max(revision, CompactRevision);
+        // A watch that needs the first revision of a gap has seen none of it.
+        return _gaps.Find(gap => gap.After + 1 < revision && revision < gap.Before)?.Before ?? revision;
     }
 
     /// <summary>Returns the oldest revision from which on the events fit into a size, or else the current one.</summary>
@@ -115,12 +131,14 @@ internal sealed class KeyTable
         CompactRevision = CompactRevision,
         Keys = { _sorted.Select(key => _current[key]) },
         History = { _history },
+        Gaps = { _gaps },
     };
 
     /// <summary>Fills an empty table.</summary>
     public void Restore(EtcdSnapshot snapshot)
     {
         (Revision, CompactRevision) = (snapshot.Revision, snapshot.CompactRevision);
+        _gaps.AddRange(snapshot.Gaps);
         foreach (var pair in snapshot.Keys)
             Set(pair.Key, pair);
         foreach (var change in snapshot.History)

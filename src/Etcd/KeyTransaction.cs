@@ -32,7 +32,7 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
     private RangeResponse Range(RangeRequest request)
     {
         ThrowIf(request.Revision > _startRevision, EtcdError.FutureRevision);
-        ThrowIf(request.Revision > 0 && request.Revision < keys.CompactRevision, EtcdError.Compacted);
+        ThrowIf(request.Revision > 0 && !keys.CanRead(request.Revision), EtcdError.Compacted);
         var all = Read(request.Key, request.RangeEnd, request.Revision > 0 ? request.Revision : keys.Revision);
         var response = new RangeResponse { Header = Header(), Count = all.Count };
         if (request.CountOnly)

@@ -14,7 +14,7 @@ public sealed class EtcdServerTests
     private EtcdServer<int> _server;
     private TimeSpan _now;
 
-    public EtcdServerTests() => _server = new EtcdServer<int>(_store, new ResponseHeader());
+    public EtcdServerTests() => _server = new EtcdServer<int>(_store, new ResponseHeader(), DateTimeOffset.UnixEpoch);
 
     private ResponseHeader Header => new() { Revision = _store.Keys.Revision };
 
@@ -62,7 +62,7 @@ public sealed class EtcdServerTests
     {
         Run(Grant(7, 10), Put("a", lease: 7));
         Wait(9);
-        _server = new EtcdServer<int>(_store, new ResponseHeader());
+        _server = new EtcdServer<int>(_store, new ResponseHeader(), DateTimeOffset.UnixEpoch);
         Assert.True(_server.TryBeginRound(_now, out var fence));
         Assert.NotNull(fence);
         _server.EndRound(_now);
@@ -106,6 +106,34 @@ public sealed class EtcdServerTests
         Assert.Empty(_watches.Deliver(Assert.Single(Run()), _now));
         Run(Put("b"), Put("c"));
         Assert.Equal(Text("c"), Assert.Single(Assert.Single(Poll()).Events).Kv.Key);
+    }
+
+    [Theory]
+    [InlineData(2, true)]
+    [InlineData(3, false)]
+    public void Revision_is_accepted_after_a_restart_unless_it_is_from_a_lost_history(long seen, bool isKept)
+    {
+        Run(Put("a"));
+        var copy = _store.ToSnapshot();
+        Run(Put("lost"));
+        copy = RestartAndPut(copy, "b");
+        RestartAndPut(copy, "c");
+
+        Assert.Equal(isKept ? EtcdError.None : EtcdError.Compacted, Assert.Single(Run(GetAll(seen))).Error);
+        _watches.Handle(WatchAll(from: seen + 1), Header);
+        var response = Assert.Single(Poll());
+        Assert.Equal(isKept ? ["b", "c"] : [], response.Events.Select(change => change.Kv.Key.ToStringUtf8()));
+        Assert.Equal(!isKept, response.Canceled && response.CompactRevision > seen);
+
+        EtcdSnapshot RestartAndPut(EtcdSnapshot from, string key)
+        {
+            var store = new EtcdStore(new EtcdConfig(), new Random(1));
+            store.Restore(from);
+            _now += TimeSpan.FromSeconds(1);
+            _server = new EtcdServer<int>(store, new ResponseHeader(), DateTimeOffset.UnixEpoch + _now);
+            Run(Put(key));
+            return store.ToSnapshot();
+        }
     }
 
     private List<WatchResponse> Poll() => _watches.Deliver(Assert.Single(Run(_watches.NextPoll())), _now);

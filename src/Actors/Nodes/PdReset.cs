@@ -3,6 +3,7 @@ using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Etcd;
 using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
@@ -192,8 +193,7 @@ public sealed class PdReset
         if (Kept(MembershipActor.Record) is { } incarnation)
             PutRecord(rows, MembershipActor.Record, incarnation, incarnation.Value);
         AppendEvent(rows, PdSettings.PersistenceId, reset);
-        // A number that grows with the time also passes the revisions of an earlier reset, which a node without PD's state doesn't know.
-        AppendEvent(rows, EtcdKeeper.JournalId, new EtcdChanged { SkipsTo = reset.TimeMillis * TimeSpan.MicrosecondsPerMillisecond });
+        AppendEvent(rows, EtcdKeeper.JournalId, EtcdStore.SkipUntil(DateTimeOffset.FromUnixTimeMilliseconds(reset.TimeMillis)));
 
         var region = MetaAdmission.FirstConfiguration([Member]);
         region.RegionEpoch.ConfVer = (_group?.RegionEpoch.ConfVer ?? 0) + SkippedRevisions;

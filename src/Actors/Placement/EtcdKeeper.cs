@@ -89,7 +89,7 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
                 Count(changes);
                 break;
             case RecoveryCompleted:
-                _server = new EtcdServer<IActorRef>(_store, _header);
+                _server = new EtcdServer<IActorRef>(_store, _header, NodeRecords.Get(Context.System).Time.GetUtcNow());
                 ReportTidb();
                 Self.Tell(Tick.Instance);
                 break;

@@ -16,7 +16,7 @@ internal sealed class SimKeeper
     public SimKeeper(World world, EtcdJournal journal)
     {
         (_world, _journal, _store, _knownLength) = (world, journal, journal.Recover(), journal.Length);
-        _server = new(_store, new ResponseHeader());
+        _server = new(_store, new ResponseHeader(), DateTimeOffset.UnixEpoch + world.Now);
         Tick();
     }
 
