@@ -14,7 +14,7 @@ public interface ITransactionClient
     /// <para>
     /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may commit or roll back
     /// by itself. After a commit, or if the outcome of a commit is unknown, it does not run again. An error that has ended the
-    /// transaction counts even if the body has caught it.
+    /// transaction counts even if the body has caught it. Cancelling the token rolls the transaction back, so its calls fail.
     /// </para>
     /// </summary>
     /// <returns>The result of the run that was committed.</returns>

@@ -226,6 +226,10 @@ internal sealed class Transaction : ITransaction
         return default;
     }
 
+    /// <summary>Rolls the transaction back when a token is cancelled, unless it is committing by then.</summary>
+    internal CancellationTokenRegistration AbortOn(CancellationToken cancellationToken) =>
+        cancellationToken.UnsafeRegister(static (self, token) => ((Transaction)self!).Abort(new OperationCanceledException(token)), this);
+
     /// <summary>Lets other transactions of this client go first if they wait for one of this transaction's keys.</summary>
     /// <exception cref="WriteConflictException">Transactions that have already lost a conflict wait to write one of the keys.</exception>
     internal void YieldToWaitingTransactions()
@@ -473,7 +477,7 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>Returns the error of calls after the end. Concurrent calls share a conflict, so each of them leads to a retry.</summary>
-    private Exception Ended() => _failure is TxnRetryableException && _commit is null
+    private Exception Ended() => _failure is TxnRetryableException or OperationCanceledException && _commit is null
         ? _failure
         : new InvalidOperationException(
             $"transaction {StartTimestamp} has ended, so this call has no effect: await all calls and scans of a transaction before you "

@@ -94,6 +94,7 @@ internal sealed class TransactionClient : ITransactionClient
                         ? new Transaction(_cluster, 0, options)
                         : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
                     run = transaction;
+                    using var abort = transaction.AbortOn(cancellationToken);
                     var result = await body(transaction).ConfigureAwait(false);
                     if (turn is null)
                         transaction.YieldToWaitingTransactions();

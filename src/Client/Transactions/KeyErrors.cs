@@ -8,6 +8,9 @@ namespace TiKvActors.Client.Transactions;
 /// <summary>Converts the errors that stores return for single keys into exceptions.</summary>
 internal static class KeyErrors
 {
+    private const string RolledBack =
+        "the transaction was rolled back, because its locks had expired or a client has asked for its outcome: run it again";
+
     /// <returns>The locks among the errors; empty if there are none.</returns>
     /// <exception cref="TikvException">One of the errors is not a lock.</exception>
     public static List<LockInfo> LocksIn(IEnumerable<KeyError?> errors, Call call, KeySpace keys)
@@ -27,7 +30,7 @@ internal static class KeyErrors
     {
         { Conflict: { } conflict } => new WriteConflictException(
             conflict.Reason == WriteConflict.Types.Reason.SelfRolledBack
-                ? "another client rolled the transaction back, because its locks had expired: run it again"
+                ? RolledBack
                 : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at {conflict.StartTs}: "
                     + "run this one again",
             UserKey(conflict.Key, keys), conflict.ConflictCommitTs),
@@ -38,8 +41,7 @@ internal static class KeyErrors
             $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, which waits for this one: "
                 + "run this one again, and lock keys in the same order everywhere",
             [.. deadlock.WaitChain.Select(wait => new LockWait(wait.Txn, wait.WaitForTxn, UserKey(wait.Key, keys)))]),
-        { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(
-            "another client rolled the transaction back, because its locks had expired: run it again"),
+        { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(RolledBack),
         // TiKV has no field for this error. Its text contains PessimisticLockNotFound or PessimisticLockRolledBack.
         _ when error.Abort.Contains("PessimisticLock", StringComparison.Ordinal) => new TxnAbortedException(
             "a lock of the transaction has expired, and another client removed it: run the transaction again"),

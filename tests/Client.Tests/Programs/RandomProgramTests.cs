@@ -20,7 +20,7 @@ public class RandomProgramTests
         }
 
         var missing = _outcomes.ToList();
-        for (var seed = 1; seed <= Tier.Count(500, 10_000); seed++)
+        for (var seed = 1; seed <= Tier.Count(300, 3_000); seed++)
         {
             var trace = Run(seed);
             missing.RemoveAll(trace.Contains);

@@ -59,7 +59,7 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     public void NoteEndOfRun(Exception? failure, CancellationToken token)
     {
         if (!_hasRolledBack)
-            NoteOutcome("run", failure, failure is OperationCanceledException cancelled ? cancelled.CancellationToken : token);
+            NoteOutcome("run", failure, token);
     }
 
     /// <summary>Waits for all calls of the ended transaction, and adds its writes to the history if it is committed.</summary>
@@ -101,7 +101,8 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
 
     private bool MayEndAnyCall(Exception failure, CancellationToken token) => failure switch
     {
-        OperationCanceledException cancelled => token.IsCancellationRequested && cancelled.CancellationToken == token,
+        OperationCanceledException { CancellationToken: var cause } =>
+            cause.IsCancellationRequested && (cause == token || !transaction.IsOpen),
         TxnRetryableException or InvalidOperationException => !transaction.IsOpen,
         _ => failure is DeadlineExceededException,
     };

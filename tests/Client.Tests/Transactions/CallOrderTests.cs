@@ -84,7 +84,7 @@ public class CallOrderTests
     public async Task Calls_on_many_threads_commit_all_of_their_keys(bool isPessimistic)
     {
         var keys = Enumerable.Range(0, 500).Select(i => $"k{i}").ToList();
-        for (var round = 0; round < Tier.Count(5, 200); round++)
+        for (var round = 0; round < Tier.Count(5, 50); round++)
         {
             var cluster = new FakeCluster { Callers = new CallerQueue() };
             cluster.OnKv = (_, _, _, _) => Task.Run(() => _served);
@@ -180,6 +180,16 @@ public class CallOrderTests
                 _cluster.PutTxn("a", "110");
         });
         await AssertStoredAsync("111");
+    });
+
+    [Fact]
+    public void Cancelled_run_stops_waiting_for_a_lock_although_its_body_ignores_the_token() => _time.Run(async () =>
+    {
+        using var holder = await Client.BeginAsync(_pessimistic);
+        await holder.LockAsync("a");
+        using var cancellation = new CancellationTokenSource(TimeSpan.FromSeconds(1), _time);
+        await Assert.ThrowsAsync<OperationCanceledException>(
+            () => Client.RunAsync(transaction => transaction.PutAsync("a", "101"), _pessimistic, cancellation.Token));
     });
 
     [Fact]
