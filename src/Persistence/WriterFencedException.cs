@@ -16,5 +16,5 @@ public sealed class WriterFencedException : Exception
         : $"the journal was set back from event {known} to event {highest}");
 
     internal static WriterFencedException BySnapshots(string id) =>
-        new(id, "another actor with this persistence id has changed the snapshots");
+        new(id, "another actor with this persistence id has changed the snapshots or deleted events");
 }

@@ -43,6 +43,21 @@ public sealed class FenceTests(SharedCluster shared)
         Assert.Equal(["snapshot", "first", "second"], await app.Entity("a").RecoveredAsync());
     }
 
+    [Theory]
+    [InlineData("snapshot")]
+    [InlineData("event")]
+    public async Task Incarnation_that_has_missed_a_deletion_does_not_delete_the_rest(string kept)
+    {
+        await using var app = await shared.StartAsync();
+        var stale = app.Entity("a");
+        await stale.PersistAsync("event");
+        await stale.SaveSnapshotAsync("snapshot");
+        var live = app.Entity("a");
+        await (kept == "snapshot" ? live.DeleteAsync(1) : live.DeleteSnapshotsAsync());
+        await Assert.ThrowsAsync<WriterFencedException>(() => kept == "snapshot" ? stale.DeleteSnapshotsAsync() : stale.DeleteAsync(1));
+        Assert.Equal([kept], await app.Entity("a").RecoveredAsync());
+    }
+
     [Fact]
     public async Task Late_snapshot_of_a_predecessor_does_not_lock_out_its_successor()
     {

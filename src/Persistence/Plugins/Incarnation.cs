@@ -7,7 +7,7 @@ namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
 /// What one actor has seen of the stored state of a persistence id. Akka's requests for snapshots and deletions don't say that, so the
-/// plugins remember it for their senders. Each plugin uses its properties only in a turn of its <see cref="EntityQueues"/>.
+/// plugins remember it for their senders. Each plugin changes that state only in a turn of its <see cref="EntityQueues"/>.
 /// </summary>
 internal sealed class Incarnation
 {
@@ -18,6 +18,9 @@ internal sealed class Incarnation
 
     /// <summary>The highest sequence number that the actor has recovered from <see cref="Journal"/> or written there.</summary>
     public long? HighestSequenceNr { get; set; }
+
+    /// <summary>The snapshot store that the actor has used; null if it has used none, or another plugin.</summary>
+    public TikvSnapshotStore? SnapshotStore { get; set; }
 
     public SnapshotFence Snapshots { get; } = new();
 

@@ -70,8 +70,12 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 
     protected override async Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
     {
+        var sender = Incarnation.Of(Sender, persistenceId);
         // Only this read takes a turn, so that a long deletion delays no write.
-        var highest = await CheckFenceAsync(persistenceId, Incarnation.Of(Sender, persistenceId), cancellationToken).ConfigureAwait(false);
+        var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
+        // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other deletes.
+        if (sender?.SnapshotStore is { } snapshots)
+            await snapshots.ClaimAsync(persistenceId, sender.Snapshots, highest, cancellationToken).ConfigureAwait(false);
         await Store.Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken).ConfigureAwait(false);
     }
 

@@ -17,10 +17,19 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(CancellationToken cancellationToken = default) =>
         await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
 
+    /// <summary>Passes the fence of the snapshots for an incarnation that has reached a sequence number. Thread-safe.</summary>
+    /// <inheritdoc cref="SnapshotTable.ClaimAsync"/>
+    public Task ClaimAsync(string id, SnapshotFence fence, long sequenceNr, CancellationToken cancellationToken) =>
+        _queues.RunAsync(id, () =>
+        {
+            fence.NoteSequenceNr(sequenceNr);
+            return Store.Snapshots.ClaimAsync(id, fence, cancellationToken);
+        });
+
     protected override async Task<SelectedSnapshot?> LoadAsync(
         string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken)
     {
-        var fence = Incarnation.Of(Sender, persistenceId)?.Snapshots;
+        var fence = SenderFor(persistenceId)?.Snapshots;
         var found = await _queues.RunAsync(persistenceId, () => Store.RetryAsync(
             () => Store.Snapshots.LoadAsync(persistenceId, RangeOf(criteria), fence, cancellationToken), cancellationToken))
             .ConfigureAwait(false);
@@ -66,7 +75,7 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     /// <param name="sequenceNr">A sequence number that the sender has reached.</param>
     private Task ChangeAsync(string id, long sequenceNr, Func<SnapshotFence?, Task> change, CancellationToken cancellationToken)
     {
-        var sender = Incarnation.Of(Sender, id);
+        var sender = SenderFor(id);
         return _queues.RunAsync(id, async () =>
         {
             if (sender?.Journal is { } journal)
@@ -74,6 +83,13 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
             sender?.Snapshots.NoteSequenceNr(sequenceNr);
             await change(sender?.Snapshots).ConfigureAwait(false);
         });
+    }
+
+    private Incarnation? SenderFor(string id)
+    {
+        var sender = Incarnation.Of(Sender, id);
+        sender?.SnapshotStore = this;
+        return sender;
     }
 
     private static SnapshotRange RangeOf(SnapshotSelectionCriteria criteria) =>

@@ -60,6 +60,11 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     public Task DeleteAsync(string id, SnapshotRange range, SnapshotFence? fence, CancellationToken cancellationToken) =>
         ChangeAsync(id, fence, transaction => DeleteAsync(transaction, id, range, cancellationToken), cancellationToken);
 
+    /// <summary>Counts as a change of the snapshots, but leaves them as they are.</summary>
+    /// <exception cref="WriterFencedException">The incarnation is stale.</exception>
+    public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
+        transactions.RunAsync(transaction => PassFenceAsync(transaction, id, fence, cancellationToken), null, cancellationToken);
+
     /// <param name="fence">Null for a caller that is no incarnation of the entity.</param>
     /// <exception cref="WriterFencedException">The incarnation is stale; nothing has changed.</exception>
     private Task ChangeAsync(string id, SnapshotFence? fence, Func<ITransaction, Task> change, CancellationToken cancellationToken) =>
@@ -67,14 +72,18 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             async transaction =>
             {
                 await change(transaction).ConfigureAwait(false);
-                if (fence is null || transaction.PrimaryKey is null)
-                    return;
-                if (!fence.Admits(await ReadHeadAsync(transaction, id, cancellationToken).ConfigureAwait(false)))
-                    throw WriterFencedException.BySnapshots(id);
-                var head = fence.NextHead(transaction.StartTimestamp);
-                await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray()).ConfigureAwait(false);
+                if (fence is not null && transaction.PrimaryKey is not null)
+                    await PassFenceAsync(transaction, id, fence, cancellationToken).ConfigureAwait(false);
             },
             cancellationToken: cancellationToken);
+
+    private async Task PassFenceAsync(ITransaction transaction, string id, SnapshotFence fence, CancellationToken cancellationToken)
+    {
+        if (!fence.Admits(await ReadHeadAsync(transaction, id, cancellationToken).ConfigureAwait(false)))
+            throw WriterFencedException.BySnapshots(id);
+        var head = fence.NextHead(transaction.StartTimestamp);
+        await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray(), cancellationToken).ConfigureAwait(false);
+    }
 
     private async Task<SnapshotHead> ReadHeadAsync(IKeyReader reader, string id, CancellationToken cancellationToken) =>
         SnapshotHead.Parser.ParseFrom(await reader.GetAsync(keys.SnapshotHead(id), cancellationToken).ConfigureAwait(false) ?? []);
