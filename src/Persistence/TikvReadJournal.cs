@@ -57,8 +57,8 @@ public sealed class TikvReadJournal
     /// after those that were acknowledged before it was written.
     /// </summary>
     /// <param name="offset">
-    /// The offset of the last event that the caller has from this query, <see cref="NoOffset"/>, or <see cref="FromEnd"/>. Each tag counts
-    /// from 1. The stream fails if the offset is beyond the last one.
+    /// The offset of the last event that the caller has from this query, <see cref="NoOffset"/>, or <see cref="FromEnd"/>. The stream
+    /// fails with an <see cref="InvalidDataException"/> if the journal was set back to before that event.
     /// </param>
     public Source<EventEnvelope, NotUsed> EventsByTag(string tag, Offset? offset = null) => Events(_live, IndexName.OfTag(tag), offset);
 

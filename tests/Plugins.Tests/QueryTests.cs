@@ -24,13 +24,16 @@ public sealed class QueryTests(SharedCluster shared)
         Assert.Equal(["b", "a"], await app.RunAsync(queries.CurrentPersistenceIds()));
         Assert.Equal(["b1", "a2", "a3", "b2"], await app.EventsAsync(queries.CurrentAllEvents()));
         Assert.Equal(["a2"], await app.EventsAsync(queries.CurrentEventsByPersistenceId("a", 0, 2)));
+        var red = await app.RunAsync(queries.CurrentEventsByTag("red"));
         Assert.Equal(
-            ["1 b 1 red", "3 a 3 red", "4 b 2 red"],
-            await app.RunAsync(queries.CurrentEventsByTag("red").Select(e => $"{e.Offset} {e.PersistenceId} {e.SequenceNr} {e.Tags[0]}")));
+            ["1000000000001 b 1 red", "1000000000003 a 3 red", "1000000000004 b 2 red"],
+            red.Select(e => $"{((Sequence)e.Offset).Value / 1_000_000} {e.PersistenceId} {e.SequenceNr} {e.Tags[0]}"));
+        Assert.Equal(["b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", red[1].Offset)));
+        Assert.Empty(await app.EventsAsync(queries.CurrentEventsByTag("red", red[2].Offset)));
         Assert.Equal(["b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(3))));
         Assert.Equal(["a3", "b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", Offset.FromEnd(2))));
         Assert.Empty(await app.EventsAsync(queries.CurrentEventsByTag("re")));
-        await Assert.ThrowsAsync<ArgumentException>(() => app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(5))));
+        await Assert.ThrowsAsync<InvalidDataException>(() => app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(5))));
     }
 
     [Fact]
@@ -55,7 +58,7 @@ public sealed class QueryTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Live_queries_fail_when_the_journal_gets_another_history()
+    public async Task Live_and_resumed_queries_fail_when_the_journal_gets_another_history()
     {
         var (journal, other) = (shared.NewJournal(), shared.NewJournal());
         await using var app = await Application.StartAsync(akka => akka.WithTikvPersistence(journal));
@@ -63,6 +66,7 @@ public sealed class QueryTests(SharedCluster shared)
         await app.Entity("a").PersistAsync(Red("paid bob"));
         await otherApp.Entity("a").PersistAsync(Red("paid carol"), Red("thanked carol"));
         await otherApp.EventsAsync(otherApp.Queries.CurrentEventsByTag("red"));
+        var stored = Assert.Single(await app.RunAsync(app.Queries.CurrentEventsByTag("red"))).Offset;
         var queues = new[] { app.Queries.EventsByTag("red"), app.Queries.EventsByPersistenceId("a", 0, long.MaxValue) }
             .Select(query => query.RunWith(Sink.Queue<EventEnvelope>(), app.System)).ToList();
         foreach (var queue in queues)
@@ -71,6 +75,8 @@ public sealed class QueryTests(SharedCluster shared)
         await using var client = await TikvClient.ConnectAsync(shared.Cluster.ConnectionString);
         await client.Transactions.RunAsync(async transaction =>
         {
+            await foreach (var pair in transaction.ScanPrefixAsync(journal.KeyPrefix!))
+                await transaction.DeleteAsync(pair.Key);
             foreach (var pair in await transaction.ScanPrefixAsync(other.KeyPrefix!).ToListAsync())
             {
                 byte[] key = [.. Encoding.UTF8.GetBytes(journal.KeyPrefix!), .. pair.Key.AsSpan(other.KeyPrefix!.Length)];
@@ -79,6 +85,7 @@ public sealed class QueryTests(SharedCluster shared)
         });
         await app.Entity("b").PersistAsync(Red("wakes the query"));
 
+        await Assert.ThrowsAsync<InvalidDataException>(() => app.EventsAsync(app.Queries.CurrentEventsByTag("red", stored)));
         foreach (var queue in queues)
         {
             var error = await Assert.ThrowsAnyAsync<Exception>(() => queue.PullAsync().WaitAsync(Application.Patience));

@@ -16,16 +16,13 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
     public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfIndexAsync(
         IndexName index, Offset? offset, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        Delivered? delivered = null;
         await foreach (var (first, pointers) in FollowAsync(index, offset, cancellationToken).ConfigureAwait(false))
         {
             var rows = await store.RetryAsync(() => store.Events.ReadAsync(pointers, cancellationToken), cancellationToken)
                 .ConfigureAwait(false);
-            await CheckAsync(delivered, cancellationToken).ConfigureAwait(false);
-            if (rows[^1] is { } lastRow)
-                delivered = new Delivered(pointers[^1], lastRow);
-            yield return rows.SelectMany(
-                (row, i) => row is null ? [] : Envelopes(first + i, pointers[i].PersistenceId, pointers[i].SequenceNr, row));
+            yield return rows.SelectMany((row, i) => row is null
+                ? []
+                : Envelopes(new QueryOffset(first + i, pointers[i].Stamp).Value, pointers[i].PersistenceId, pointers[i].SequenceNr, row));
         }
     }
 
@@ -60,36 +57,41 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
     {
         var head = await NumberAsync().ConfigureAwait(false);
         var after = Resolve(offset, head);
-        Pointer? previous = null;
         using var changes = store.SignalOf(index);
         while (true)
         {
-            while (after < head)
+            foreach (var some in Runs.Of(await ReadAfterAsync(index, after, head, cancellationToken).ConfigureAwait(false), p => p.Bytes))
             {
-                // In another history, the last offset may belong to another event.
-                var overlap = previous is null ? 0 : 1;
-                var pointers = await ReadAsync(after - overlap).ConfigureAwait(false);
-                if (previous is not null && (pointers.Count == 1 || !previous.Equals(pointers[0])))
-                    throw SetBack(previous);
-                previous = pointers[^1];
-                foreach (var some in Runs.Of(pointers[overlap..], pointer => pointer.Bytes))
-                {
-                    yield return (after + 1, some);
-                    after += some.Length;
-                }
+                yield return (after.Position + 1, some);
+                after = new QueryOffset(after.Position + some.Length, some[^1].Stamp);
             }
 
-            if (!await WaitAsync(changes, cancellationToken).ConfigureAwait(false))
-                yield break;
-            head = await NumberAsync().ConfigureAwait(false);
-            if (head < after)
-                throw new InvalidDataException($"the offsets went back from {after} to {head}: was the journal deleted or restored?");
+            while (after.Position == head)
+            {
+                if (!await WaitAsync(changes, cancellationToken).ConfigureAwait(false))
+                    yield break;
+                head = await NumberAsync().ConfigureAwait(false);
+            }
         }
 
         Task<long> NumberAsync() => store.RetryAsync(() => store.Indexes.NumberAsync(index, cancellationToken), cancellationToken);
+    }
 
-        Task<List<Pointer>> ReadAsync(long after) =>
-            store.RetryAsync(() => store.Indexes.ReadAsync(index, after, head, cancellationToken), cancellationToken);
+    /// <summary>Returns the next pointers. Reads that of the offset with them, to check that all are of the same history.</summary>
+    private async Task<List<Pointer>> ReadAfterAsync(IndexName index, QueryOffset after, long head, CancellationToken cancellationToken)
+    {
+        if (after.Position == 0)
+            return head == 0 ? [] : await ReadAsync(0).ConfigureAwait(false);
+        var pointers = after.Position <= head ? await ReadAsync(after.Position - 1).ConfigureAwait(false) : [];
+        var isComplete = pointers.Count > (after.Position < head ? 1 : 0);
+        if (isComplete && (after.Stamp is null || after.Stamp == pointers[0].Stamp))
+            return pointers[1..];
+        throw new InvalidDataException(
+            $"offset {after.Value} is from another tag or journal, or the journal was set back and has lost its event: "
+                + "rebuild what was made of the query's events");
+
+        Task<List<Pointer>> ReadAsync(long position) =>
+            store.RetryAsync(() => store.Indexes.ReadAsync(index, position, head, cancellationToken), cancellationToken);
     }
 
     /// <summary>Checks that the last event of a query is unchanged or deleted, so that the next ones are of the same history.</summary>
@@ -108,13 +110,11 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             + "Rebuild what was made of the query's events");
 
     /// <summary>Returns the offset after which a query begins.</summary>
-    private static long Resolve(Offset? offset, long head) => offset switch
+    private static QueryOffset Resolve(Offset? offset, long head) => offset switch
     {
-        null or NoOffset => 0,
-        FromEnd last => Math.Max(0, head - last.Count),
-        Sequence given when given.Value <= head => Math.Max(0, given.Value),
-        Sequence => throw new ArgumentException(
-            $"offset {offset} is beyond the last one, {head}, so the query would skip events: is it from another tag or journal?"),
+        null or NoOffset => new QueryOffset(0),
+        FromEnd last => new QueryOffset(Math.Max(0, head - last.Count)),
+        Sequence given => QueryOffset.Of(given.Value),
         _ => throw new ArgumentException($"an offset of the type {offset.GetType().Name} is not supported: use Offset.Sequence"),
     };
 

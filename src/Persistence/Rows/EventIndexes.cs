@@ -24,7 +24,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     /// The start timestamp below which each outbox is empty for good. Scans begin there. Otherwise each one would pass over all the rows
     /// that were deleted since the last garbage collection.
     /// </summary>
-    private readonly ConcurrentDictionary<IndexName, long> _watermarks = new();
+    private readonly ConcurrentDictionary<IndexName, Watermark> _watermarks = new();
 
     /// <summary>Adds pointers to their outboxes, and commits a transaction that has read already.</summary>
     public async Task CommitAsync(ITransaction transaction, IEnumerable<(IndexName Index, Pointer Pointer)> pointers)
@@ -54,7 +54,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
             if (_watermarks.Count >= MaxWatermarks)
                 _watermarks.Clear();
             // A writer that this snapshot has missed commits after it, and so began within the window.
-            _watermarks[index] = Math.Min(reached, snapshotTs - _commitWindow);
+            _watermarks[index] = new Watermark(Math.Min(reached, snapshotTs - _commitWindow), head);
             if (reached >= (began ??= snapshotTs))
                 return head;
         }
@@ -83,11 +83,13 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
 
     /// <returns>The new head, the transaction's timestamp, and the start timestamp below which it has taken every visible row.</returns>
     private async Task<(long Head, long SnapshotTs, long Reached)> NumberOldestAsync(
-        ITransaction transaction, IndexName index, long watermark, CancellationToken cancellationToken)
+        ITransaction transaction, IndexName index, Watermark watermark, CancellationToken cancellationToken)
     {
         var head = Head.Decode(await transaction.GetAsync(keys.Head(index), cancellationToken).ConfigureAwait(false));
+        // In a journal that was set back, rows that had their offsets are in the outbox again.
+        var from = head < watermark.Head ? 0 : watermark.StartTs;
         var outbox = transaction.ScanAsync(
-            keys.Outbox(index, watermark, 0), keys.Outbox(index, long.MaxValue, 0), new() { Limit = RowsPerNumbering }, cancellationToken);
+            keys.Outbox(index, from, 0), keys.Outbox(index, long.MaxValue, 0), new() { Limit = RowsPerNumbering }, cancellationToken);
         var rows = await outbox.ToListAsync(cancellationToken).ConfigureAwait(false);
         foreach (var page in rows.SelectMany(row => Pointers.Parser.ParseFrom(row.Value).Items).Chunk(PointersPerRow))
         {
@@ -104,4 +106,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     }
 
     private static byte[] Encode(Pointer[] pointers) => new Pointers { Items = { pointers } }.ToByteArray();
+
+    /// <param name="Head">The highest offset when the outbox was empty below <paramref name="StartTs"/>.</param>
+    private readonly record struct Watermark(long StartTs, long Head);
 }

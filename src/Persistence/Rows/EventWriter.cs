@@ -19,6 +19,9 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
 
     private const int MaxTransactions = 32;
 
+    /// <summary>The largest prime of six digits, so that a stamp depends on all bits of a timestamp.</summary>
+    private const uint StampModulus = 999_983;
+
     private readonly Queue<Batch> _waiting = new();
     private Batch? _newest;
     private int _running;
@@ -91,6 +94,7 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
     {
         var values = await transaction.BatchGetAsync(writes.ConvertAll(write => (TikvBytes)write.HeadKey)).ConfigureAwait(false);
         var heads = values.Select(Head.Decode).ToArray();
+        var stamp = (uint)(transaction.StartTimestamp % StampModulus);
         var pointers = new List<(IndexName, Pointer)>();
         foreach (var (write, head) in writes.Zip(heads))
         {
@@ -98,12 +102,12 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
                 continue;
             await transaction.PutAsync(write.HeadKey, Head.Encode(write.Last)).ConfigureAwait(false);
             if (head == 0)
-                pointers.Add((IndexName.PersistenceIds, new Pointer { PersistenceId = write.Id }));
+                pointers.Add((IndexName.PersistenceIds, new Pointer { PersistenceId = write.Id, Stamp = stamp }));
             foreach (var (sequenceNr, row) in write.Events)
             {
                 var value = row.ToByteArray();
                 await transaction.PutAsync(keys.Event(write.Id, sequenceNr), value).ConfigureAwait(false);
-                var pointer = new Pointer { PersistenceId = write.Id, SequenceNr = sequenceNr, Bytes = value.Length };
+                var pointer = new Pointer { PersistenceId = write.Id, SequenceNr = sequenceNr, Bytes = value.Length, Stamp = stamp };
                 pointers.AddRange(row.Tags.Select(tag => (IndexName.OfTag(tag), pointer)));
                 if (listsAllEvents)
                     pointers.Add((IndexName.AllEvents, pointer));

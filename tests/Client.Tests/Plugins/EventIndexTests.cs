@@ -96,6 +96,24 @@ public sealed class EventIndexTests
     });
 
     [Fact]
+    public void Event_is_numbered_again_after_the_journal_was_set_back() => _time.Run(async () =>
+    {
+        var link = new FlakyLink(_cluster);
+        var process = Open(link);
+        await process.WriteAsync("a", 1);
+        var copy = await link.Client.Transactions.ReadCommitted().ScanPrefixAsync("").ToListAsync();
+        _time.Pass(TimeSpan.FromSeconds(30));
+        await process.Indexes.NumberAsync(_tag, default);
+        await link.Client.Transactions.RunAsync(async transaction =>
+        {
+            await foreach (var pair in transaction.ScanPrefixAsync(""))
+                await transaction.DeleteAsync(pair.Key);
+            await Task.WhenAll(copy.Select(pair => transaction.PutAsync(pair.Key, pair.Value)));
+        });
+        Assert.Equal(1, await process.Indexes.NumberAsync(_tag, default));
+    });
+
+    [Fact]
     public void Fenced_write_fails_alone_in_a_shared_transaction() => _time.Run(async () =>
     {
         var prewrites = 0;
