@@ -172,6 +172,13 @@ public sealed class BackupLocation : IDisposable
             complete = others;
         if (complete.Skip(1).Any(backup => !BackupPlan.HaveSameScope(complete[0], backup)))
             throw new InvalidRequestException($"{this} has backups that may be of different keyspaces or ranges: give the name of one");
+        // The abandoned history may have the higher timestamps.
+        if (complete.FindLast(backup => !backup.SharesHistoryWith(complete[^1])) is { } rival)
+        {
+            throw new InvalidRequestException(
+                $"the cluster was set back, so {rival.Name} and {complete[^1].Name} are of different histories: give the name of one");
+        }
+
         return complete is [.., var newest]
             ? FilesOf(newest.Name, key)
             : throw new BackupNotFoundException($"{this} has no complete backup. A location is the folder above the backups' own folders");

@@ -32,6 +32,6 @@ public sealed class ClusterClock
         var (timestamp, doubt) = timeline.Find(milliseconds);
         return doubt is null ? timestamp : throw new InvalidRequestException(
             $"cannot tell which moment {Timeline.TextOf(milliseconds)} was: {doubt}. "
-                + $"Give another time, or a timestamp: the best guess is {timestamp}");
+                + $"Give another time, or a timestamp. The cluster's clock, right or wrong, showed that time near timestamp {timestamp}");
     }
 }

@@ -84,6 +84,30 @@ public sealed class LocationTests : IDisposable
     }
 
     [Fact]
+    public async Task Backups_of_two_histories_need_a_name()
+    {
+        await WriteBackupAsync(_location, "common", summary: InEras(1) with { Timestamp = 10 });
+        await WriteBackupAsync(_location, "abandoned", summary: InEras(1, 3) with { Timestamp = 99 });
+        Assert.Equal("abandoned", (await _location.GetAsync()).Name);
+
+        await WriteBackupAsync(_location, "present", summary: InEras(1, 5) with { Timestamp = 20 });
+
+        Assert.Contains("present and abandoned", (await Assert.ThrowsAsync<InvalidRequestException>(() => _location.GetAsync())).Message);
+    }
+
+    [Fact]
+    public async Task Log_that_has_lost_its_end_with_its_last_segment_is_not_intact()
+    {
+        await WriteLogAsync("a", InEras(1), 20, 30);
+        File.Delete(SegmentsOf(Log)[1]);
+        File.Delete(_folder.File($"{Log}/end"));
+
+        await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.VerifyLogAsync(Log));
+        await Assert.ThrowsAsync<BackupNotFoundException>(() => ChooseAsync(ulong.MaxValue));
+        Assert.Equal(20ul, (await ChooseAsync(20)).Timestamp);
+    }
+
+    [Fact]
     public async Task Backups_of_two_ranges_need_a_name()
     {
         var summary = Samples.Summary with { Scope = "a range of keyspace DEFAULT" };
@@ -130,6 +154,12 @@ public sealed class LocationTests : IDisposable
         Assert.Equal([0, 1], (await _location.ListLogsAsync()).Select(log => log.Problems.Count));
         await _location.VerifyLogAsync(Log);
         await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.GetAsync());
+    }
+
+    private static Summary InEras(params ulong[] ids)
+    {
+        var timeline = new Protocol.Timeline { Eras = { ids.Select(id => new Protocol.Era { Id = id }) } };
+        return Samples.Summary with { Mark = timeline.LastMark, Timeline = timeline };
     }
 
     private string[] SegmentsOf(string log) => [.. Directory.GetFiles(_folder.File(log), "*.json").Order(StringComparer.Ordinal)];

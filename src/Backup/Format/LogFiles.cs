@@ -68,7 +68,14 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public static bool Owns(string log, BackupInfo backup) => backup.Name.StartsWith(BackupPrefixOf(log), StringComparison.Ordinal);
 
     public static string DescribeLoss(string log, ulong after) =>
-        $"log {log} lacks changes after timestamp {after}: a segment is missing";
+        $"log {log} lacks changes after timestamp {after}: a segment is missing. Put it back, or restore a time that the log still has";
+
+    /// <summary>Creates the file of the log's end before the first segment, so that a log without it has lost it.</summary>
+    public async Task EnsureEndAsync(CancellationToken cancellation)
+    {
+        if (await storage.ReadAsync(EndPath, cancellation) is null)
+            await WriteEndAsync(0, cancellation);
+    }
 
     public Task WriteEndAsync(ulong timestamp, CancellationToken cancellation) =>
         storage.WriteAsync(EndPath, Encoding.ASCII.GetBytes($"{timestamp:x16}"), overwrite: true, cancellation);
@@ -105,7 +112,9 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
             .MaxBy(same => same.Count())?.ToList() ?? [];
         foreach (var foreign in segments.Except(own))
             problems.Add($"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its log");
-        // Logs of earlier builds have no such file.
+        // Logs of earlier builds have neither marks nor that file. A new log may have got it since the first read.
+        if (end is null && own.Exists(s => s.Manifest.Summary.Mark is not null) && await storage.ReadAsync(EndPath, cancellation) is null)
+            problems.Add($"{storage.Describe(EndPath)} is missing, so the last segments of the log may be missing, too");
         if (problems.IsEmpty && end is not null && CheckEnd(end, own) is { } problem)
             problems.Add(problem);
         return (own, [.. problems.Order(StringComparer.Ordinal)]);
@@ -167,7 +176,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         if (file.Length != 16 || !ulong.TryParse(file, NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var end))
             return $"{storage.Describe(EndPath)} is damaged";
         if (segments.Count == 0)
-            return $"all segments of log {name} are missing";
+            return end == 0 ? null : $"all segments of log {name} are missing";
         var reached = segments.Max(segment => segment.To);
         return reached < end ? DescribeLoss(name, reached) : null;
     }

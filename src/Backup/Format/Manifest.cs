@@ -35,7 +35,7 @@ internal sealed record Summary(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long LeadMillis { get; init; }
 
-    /// <summary>The cluster's timeline at the end of a log's segment. Null in a full backup.</summary>
+    /// <summary>The cluster's timeline when the manifest was written. Null if an earlier build has written it.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Timeline? Timeline { get; init; }
 }
@@ -106,6 +106,7 @@ internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncryp
         PendingImports = Summary.PendingImports,
         OmittedImports = Summary.OmittedImports,
         Mark = Summary.Mark,
+        Timeline = Summary.Timeline,
         LeadMillis = Summary.LeadMillis,
         Keys = Summary.Keys,
         Bytes = Summary.Bytes,

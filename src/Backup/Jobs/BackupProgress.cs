@@ -72,7 +72,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
         if (timeline.WhyLost(_mark, summary.Timestamp) is { } why)
             throw new BackupException($"backup {files} can't go on, because {why}");
         _mark = timeline.LastMark;
-        return (current.Summary with { Mark = _mark }, current.Content);
+        return (current.Summary with { Mark = _mark, Timeline = timeline }, current.Content);
     }
 
     public (Summary Summary, Content Content) Snapshot()

@@ -42,6 +42,8 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
     {
         if (_lastCheckpoint is var (written, _) && !await log.HasSegmentAsync(written, cancellation))
             throw new BackupException($"log {log} was deleted while it was written");
+        if (_lastCheckpoint is null)
+            await log.EnsureEndAsync(cancellation);
         await FlushAsync(cancellation);
         summary = summary with { Timestamp = _segment.From, EndTimestamp = timestamp, StoredBytes = _storedBytes };
         if (_segment.From != _from)

@@ -62,7 +62,7 @@ internal static class PointInTime
         var windows = logs.SelectMany(log => log.Windows()).ToList();
         var problems = string.Concat(logs.SelectMany(log => log.Problems).Take(1).Select(problem => $". {problem}"));
         if (windows.Count == 0)
-            throw new BackupNotFoundException($"{location} has no such log, or no full backup for it{problems}");
+            throw new BackupNotFoundException($"{location} has no such log, or no full backup of its time and history{problems}");
 
         var isLatest = options.ToTimestamp == ulong.MaxValue;
         // A former history may have reached higher timestamps than the present one.
