@@ -45,7 +45,10 @@ internal sealed class TimestampLoad : IAsyncDisposable
 
     public static async Task<TimestampLoad> StartAsync(string endpoints, TimestampOrder order)
     {
-        var load = new TimestampLoad(await TikvClient.ConnectAsync(endpoints, _options), order);
+        // The client would also find PD's other members, but the test has chosen which nodes it may reach.
+        var reachable = endpoints.Split(',');
+        var options = _options with { TranslateAddress = address => reachable.Contains(address) ? address : reachable[0] };
+        var load = new TimestampLoad(await TikvClient.ConnectAsync(endpoints, options), order);
         await load.ProgressAsync(50);
         return load;
     }
