@@ -29,12 +29,13 @@ internal sealed class ApplicationPod : IAsyncDisposable
     }
 
     /// <summary>Stops writing, and checks that every key is there.</summary>
-    public async Task EndAsync()
+    /// <param name="pod">A running pod, in which the keys are read.</param>
+    public async Task EndAsync(int pod = 0)
     {
         await ProgressAsync();
         await _stop.CancelAsync();
         await _writing;
-        Assert.Equal(Enumerable.Range(0, _written).Select(KeyOf), (await _release.ExecAsync(0, "tkv txn scan --keys-only")).Split('\n'));
+        Assert.Equal(Enumerable.Range(0, _written).Select(KeyOf), (await _release.ExecAsync(pod, "tkv txn scan --keys-only")).Split('\n'));
     }
 
     public async ValueTask DisposeAsync()

@@ -109,7 +109,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             await Task.WhenAll(deletions);
             remaining = [release[first], release[2]];
             Assert.DoesNotContain("--stop-wait is over", needed.Process.Output);
-            await application.EndAsync();
+            await application.EndAsync(pod: 2);
         }
 
         // The whole cluster is deleted, and one pod is gone already. The wait is longer than the 30 s that a stop may take otherwise.
