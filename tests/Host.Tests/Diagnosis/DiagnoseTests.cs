@@ -37,7 +37,7 @@ public class DiagnoseTests
         var rates = top.RootElement.GetProperty("nodes").EnumerateArray()
             .Select(n => n.TryGetProperty("writesPerSecond", out var rate) ? rate.GetDouble() : 0);
         Assert.True(rates.Sum() > 0, $"the load has ended: {top.RootElement}");
-        Assert.NotEmpty(top.RootElement.GetProperty("hotRegions").EnumerateArray());
+        Assert.True(top.RootElement.GetProperty("hotRegions").GetArrayLength() > 0, $"no region is hot: {top.RootElement}");
 
         using var snapshot = await tikv.Transactions.SnapshotAsync();
         var balances = await snapshot.ScanPrefixAsync("account:").Select(a => int.Parse(a.ValueString, CultureInfo.InvariantCulture))
