@@ -13,7 +13,7 @@ public class FailuresTests
     public void Each_failure_has_its_exit_status()
     {
         Assert.Equal(4, Failures.Describe(new UndeterminedException("lost")).ExitCode);
-        Assert.Equal(4, Failures.Describe(new OperationCanceledException("", new UndeterminedException("lost"))).ExitCode);
+        Assert.Equal(4, Failures.Describe(new CommitUndeterminedException("lost", 1, [1])).ExitCode);
         Assert.Equal(1, Failures.Describe(new OperationCanceledException()).ExitCode);
         Assert.Equal(2, Failures.Describe(new InvalidRequestException("key too long")).ExitCode);
         Assert.Equal(1, Failures.Describe(new ConnectionFailedException("nobody there")).ExitCode);
