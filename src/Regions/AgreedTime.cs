@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The time of day on which most nodes agree. That is the machine's own clock, unless it has left the others: then the time that was last
+/// The time of day on which most nodes agree. That is the machine's own clock, unless that clock disagrees: then the time that was last
 /// agreed goes on by the monotonic clock. So a clock that jumps is ignored from the first moment. Thread-safe.
 /// </summary>
 internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
