@@ -6,7 +6,7 @@ using Akka.Hosting;
 using Akka.Remote.Hosting;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
-using TiKvActors.Locks;
+using TiKvActors.Client.Locks;
 using TiKvActors.Persistence;
 
 var builder = WebApplication.CreateBuilder(args);

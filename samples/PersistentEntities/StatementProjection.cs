@@ -3,7 +3,7 @@ using Akka.Persistence.Query;
 using Akka.Streams;
 using Akka.Streams.Dsl;
 using TiKvActors.Client;
-using TiKvActors.Locks;
+using TiKvActors.Client.Locks;
 using TiKvActors.Persistence;
 
 /// <summary>

@@ -1,8 +1,8 @@
 using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Event;
-using TiKvActors.Monitoring.History;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Monitoring.History;
 
 namespace TiKvActors.Actors;
 

@@ -1,5 +1,5 @@
-using TiKvActors.Etcd;
 using TiKvActors.Placement;
+using TiKvActors.Placement.Etcd;
 
 namespace TiKvActors.Actors;
 

@@ -29,7 +29,7 @@ internal static class AttachedNode
                 $"the application of the actor system \"{system.Name}\" has no node: call WithTikv or AddTiKvActors");
     }
 
-    private static TikvService Start(ActorSystem system, IServiceProvider services, TikvNodeOptions options, ClusterMember? member)
+    private static TikvService Start(ActorSystem system, IServiceProvider services, TikvNodeOptions options, MemberSetup? member)
     {
         if (services.GetService<TikvService>() is not null)
             throw new ConfigurationException(SecondNode);
@@ -51,7 +51,7 @@ internal static class AttachedNode
 
     /// <summary>Carries the node's options from the builder to the actor system, and keeps the node.</summary>
     /// <param name="member">Null if the node runs in a second actor system.</param>
-    public sealed class Recipe(TikvNodeOptions options, ClusterMember? member) : Setup
+    public sealed class Recipe(TikvNodeOptions options, MemberSetup? member) : Setup
     {
         private readonly Lock _gate = new();
         private TikvService? _node;

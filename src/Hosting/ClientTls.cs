@@ -1,6 +1,6 @@
 using TiKvActors.Client;
 using TiKvActors.Client.Transport;
-using TiKvActors.Grpc.Web;
+using TiKvActors.Hosting.Grpc.Web;
 
 namespace TiKvActors.Hosting;
 

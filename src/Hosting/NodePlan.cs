@@ -4,7 +4,7 @@ using Akka.Serialization;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Serialization;
-using TiKvActors.Grpc;
+using TiKvActors.Hosting.Grpc;
 
 namespace TiKvActors.Hosting;
 

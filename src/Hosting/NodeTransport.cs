@@ -2,10 +2,10 @@ using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Client;
 using TiKvActors.Client.Transport;
-using TiKvActors.Grpc;
-using TiKvActors.Grpc.Services;
+using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Hosting;
 

@@ -4,7 +4,6 @@ using Akka.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using TiKvActors.Client;
-using TiKvActors.PluginClient;
 
 namespace TiKvActors.Hosting;
 
@@ -55,7 +54,7 @@ public static class TikvAkkaExtensions
     public static AkkaConfigurationBuilder WithTikvMembership(this AkkaConfigurationBuilder builder, Action<TikvNodeOptions> configure)
     {
         var options = OptionsOf(builder, configure);
-        var member = ClusterMember.Configure(builder, options);
+        var member = MemberSetup.Configure(builder, options);
         return builder.WithNode(new AttachedNode.Recipe(options, member));
     }
 

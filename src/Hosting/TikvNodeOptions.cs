@@ -7,7 +7,7 @@ using Akka.Configuration;
 using Microsoft.Extensions.Configuration;
 using TiKvActors.Actors;
 using TiKvActors.Client;
-using TiKvActors.Grpc;
+using TiKvActors.Hosting.Grpc;
 using TiKvActors.Hosting.Sessions;
 using TiKvActors.Protocol;
 

@@ -5,9 +5,8 @@ using Akka.Configuration;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
-using TiKvActors.Grpc;
-using TiKvActors.Grpc.Web;
-using TiKvActors.PluginClient;
+using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Web;
 
 namespace TiKvActors.Hosting;
 

@@ -4,7 +4,7 @@ using Akka.Configuration;
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Hosting;
 

@@ -1,11 +1,11 @@
 using Google.Protobuf;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 using Request = TiKvActors.Protocol.RaftCmdpb.Request;

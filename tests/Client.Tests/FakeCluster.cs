@@ -7,7 +7,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Client.Tests;

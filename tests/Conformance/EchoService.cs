@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Grpc.Core;
-using TiKvActors.Grpc;
-using TiKvActors.Grpc.Services;
+using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Services;
 
 namespace TiKvActors.Conformance;
 

@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 using Microsoft.Extensions.Logging;
-using TiKvActors.Grpc.Web;
+using TiKvActors.Hosting.Grpc.Web;
 
 namespace TiKvActors.Conformance;
 

@@ -1,6 +1,6 @@
 using Akka.Configuration;
-using TiKvActors.Grpc;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc;
 
 namespace TiKvActors.Conformance;
 

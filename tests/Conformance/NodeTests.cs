@@ -1,5 +1,5 @@
-using TiKvActors.Grpc.Web;
 using TiKvActors.Host.Tests;
+using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;

@@ -1,4 +1,4 @@
-using TiKvActors.Grpc.Services;
+using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Tests.Shared;

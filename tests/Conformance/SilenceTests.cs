@@ -1,8 +1,8 @@
 using Google.Protobuf;
 using Grpc.Core;
-using TiKvActors.Grpc;
-using TiKvActors.Grpc.Services;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;

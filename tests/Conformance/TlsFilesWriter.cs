@@ -1,5 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Grpc.Web;
+using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;

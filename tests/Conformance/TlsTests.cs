@@ -1,6 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Grpc.Web;
 using TiKvActors.Host.Tests;
+using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;

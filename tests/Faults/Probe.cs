@@ -1,6 +1,6 @@
 using System.Globalization;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Faults;

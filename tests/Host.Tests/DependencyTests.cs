@@ -17,58 +17,58 @@ public class DependencyTests
     [InlineData("TiKvActors.Protocol", "Google.Protobuf", "Grpc.Core.Api")]
     [InlineData("TiKvActors.Raft", "TiKvActors.Protocol", "Google.Protobuf")]
     [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf", "RocksDbSharp")]
-    [InlineData("TiKvActors.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
-    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Meta", "Google.Protobuf",
-        "TiKvActors.Monitoring")]
-    [InlineData("TiKvActors.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf",
-        "TiKvActors.Coprocessor")]
-    [InlineData("TiKvActors.Coprocessor", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions.Meta", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions", "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Regions.Meta", "Google.Protobuf",
+        "TiKvActors.Regions.Monitoring")]
+    [InlineData("TiKvActors.Regions.Transactions", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf",
+        "TiKvActors.Regions.Coprocessor")]
+    [InlineData("TiKvActors.Regions.Coprocessor", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf", "Cronos")]
-    [InlineData("TiKvActors.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Access", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Etcd", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Feeds", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
+    [InlineData("TiKvActors.Protocol.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions.Access", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.Placement.Etcd", "TiKvActors.Protocol", "Google.Protobuf")]
+    [InlineData("TiKvActors.Regions.Feeds", "TiKvActors.Protocol", "TiKvActors.Regions", "TiKvActors.Storage", "Google.Protobuf")]
     [InlineData("TiKvActors.ActorProtocol", "TiKvActors.Protocol", "Google.Protobuf", "Akka")]
-    [InlineData("TiKvActors.Persistence.RocksDb", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf",
+    [InlineData("TiKvActors.Actors.Journal", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf",
         "Akka", "Akka.Persistence")]
     [InlineData(
         "TiKvActors.Actors",
         "TiKvActors.Protocol", "TiKvActors.Raft", "TiKvActors.Storage", "TiKvActors.Regions",
-        "TiKvActors.Transactions", "TiKvActors.Placement",
-        "TiKvActors.Routing", "TiKvActors.Persistence.RocksDb", "Google.Protobuf", "Akka", "Akka.Cluster",
+        "TiKvActors.Regions.Transactions", "TiKvActors.Placement",
+        "TiKvActors.Protocol.Routing", "TiKvActors.Actors.Journal", "Google.Protobuf", "Akka", "Akka.Cluster",
         "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Persistence", "Akka.Remote", "DotNetty.Transport", "DotNetty.Common",
-        "DotNetty.Handlers", "TiKvActors.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Monitoring", "TiKvActors.Etcd", "TiKvActors.Feeds",
+        "DotNetty.Handlers", "TiKvActors.Regions.Meta", "TiKvActors.ActorProtocol", "TiKvActors.Regions.Monitoring", "TiKvActors.Placement.Etcd", "TiKvActors.Regions.Feeds",
         "Hyperion")]
-    [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
-    [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf")]
+    [InlineData("TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Protocol.Routing", "Google.Protobuf", "Grpc.Core.Api", "Grpc.Net.Client")]
+    [InlineData("TiKvActors.Client.Admin", "TiKvActors.Client", "TiKvActors.Protocol", "TiKvActors.Protocol.Routing", "Google.Protobuf")]
     [InlineData(
         "TiKvActors.Backup",
-        "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Protocol", "TiKvActors.Routing", "Google.Protobuf", "AWSSDK.Core",
+        "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Protocol", "TiKvActors.Protocol.Routing", "Google.Protobuf", "AWSSDK.Core",
         "AWSSDK.S3", "ZstdSharp")]
     [InlineData(
-        "TiKvActors.Grpc",
-        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors", "TiKvActors.Monitoring",
+        "TiKvActors.Hosting.Grpc",
+        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Actors.Journal", "TiKvActors.Actors", "TiKvActors.Regions.Monitoring",
         "Google.Protobuf", "Akka", "Akka.Cluster", "Grpc.Core.Api", "Grpc.Net.Client", "Grpc.Net.Common", "Grpc.AspNetCore.Server",
-        "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection", "TiKvActors.Etcd",
-        "TiKvActors.Feeds", "TiKvActors.Access")]
+        "Grpc.AspNetCore.Server.Reflection", "Grpc.AspNetCore.HealthChecks", "Grpc.HealthCheck", "Grpc.Reflection", "TiKvActors.Placement.Etcd",
+        "TiKvActors.Regions.Feeds", "TiKvActors.Regions.Access")]
     [InlineData(
         "TiKvActors.Hosting",
-        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Persistence.RocksDb", "TiKvActors.Actors",
-        "TiKvActors.Client", "TiKvActors.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding",
-        "TiKvActors.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection", "TiKvActors.Backup", "TiKvActors.PluginClient")]
-    [InlineData("TiKvActors.Caching", "TiKvActors.Client", "TiKvActors.Protocol")]
-    [InlineData("TiKvActors.Locks", "TiKvActors.Client", "TiKvActors.Protocol", "DistributedLock.Core")]
-    [InlineData("TiKvActors.PluginClient", "TiKvActors.Client", "Akka", "Akka.DependencyInjection", "Akka.Streams")]
+        "TiKvActors.Protocol", "TiKvActors.Storage", "TiKvActors.Actors.Journal", "TiKvActors.Actors",
+        "TiKvActors.Client", "TiKvActors.Hosting.Grpc", "Google.Protobuf", "Akka", "Akka.Cluster", "Akka.Cluster.Sharding",
+        "TiKvActors.Protocol.Routing", "Grpc.Core.Api", "Akka.Hosting", "Akka.DependencyInjection", "TiKvActors.Backup", "TiKvActors.Client")]
+    [InlineData("TiKvActors.Client.Caching", "TiKvActors.Client", "TiKvActors.Protocol")]
+    [InlineData("TiKvActors.Client.Locks", "TiKvActors.Client", "TiKvActors.Protocol", "DistributedLock.Core")]
+    [InlineData("TiKvActors.Client", "TiKvActors.Client", "Akka", "Akka.DependencyInjection", "Akka.Streams")]
     [InlineData(
         "TiKvActors.Coordination",
-        "TiKvActors.Client", "TiKvActors.Locks", "TiKvActors.PluginClient", "Akka", "Akka.Coordination", "Akka.Hosting")]
+        "TiKvActors.Client", "TiKvActors.Client.Locks", "TiKvActors.Client", "Akka", "Akka.Coordination", "Akka.Hosting")]
     [InlineData(
         "TiKvActors.Persistence",
-        "TiKvActors.Client", "TiKvActors.PluginClient", "TiKvActors.Protocol", "Google.Protobuf", "Akka", "Akka.Hosting",
+        "TiKvActors.Client", "TiKvActors.Client", "TiKvActors.Protocol", "Google.Protobuf", "Akka", "Akka.Hosting",
         "Akka.Persistence", "Akka.Persistence.Hosting", "Akka.Persistence.Query", "Akka.Streams")]
     [InlineData(
         "TiKvActors.WebConsole",
-        "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Monitoring", "TiKvActors.Protocol", "Google.Protobuf")]
+        "TiKvActors.Client", "TiKvActors.Client.Admin", "TiKvActors.Regions.Monitoring", "TiKvActors.Protocol", "Google.Protobuf")]
     public void Assembly_references_only_the_allowed_assemblies(string project, params string[] allowed)
     {
         var used = Assembly.Load(project).GetReferencedAssemblies().Select(a => a.Name!)

@@ -1,4 +1,4 @@
-using TiKvActors.Meta;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Tests.Shared;
 

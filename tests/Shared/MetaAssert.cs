@@ -1,5 +1,5 @@
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 using Query = TiKvActors.Protocol.MetaQuery.Types;
 
 namespace TiKvActors.Tests.Shared;

@@ -4,10 +4,10 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Transactions.Commands;
 using TiKvActors.Simulation.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Transactions.Commands;
 
 namespace TiKvActors.Tests.Shared;
 

@@ -1,6 +1,6 @@
 using Akka.Actor;
 using Google.Protobuf;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -2,8 +2,8 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Persistence;
 using Google.Protobuf;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Serialization;
-using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using Akka.Configuration;
 using RocksDbSharp;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 

@@ -1,6 +1,6 @@
 using Akka.Configuration;
 using Akka.Dispatch;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 
 namespace TiKvActors.Actors.Dispatchers;
 

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
-using TiKvActors.Transactions;
+using TiKvActors.Regions.Transactions;
 
 namespace TiKvActors.Actors.Gateway;
 

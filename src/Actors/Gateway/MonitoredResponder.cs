@@ -1,6 +1,6 @@
 using Google.Protobuf;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Monitoring.Requests;
 
 namespace TiKvActors.Actors.Gateway;
 

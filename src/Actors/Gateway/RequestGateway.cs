@@ -4,14 +4,14 @@ using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Stores;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Transactions;
 using TiKvActors.Storage.Resources;
-using TiKvActors.Transactions;
 
 namespace TiKvActors.Actors.Gateway;
 

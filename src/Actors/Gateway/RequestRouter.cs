@@ -4,10 +4,10 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Regions;
-using TiKvActors.Routing;
-using TiKvActors.Transactions;
-using TiKvActors.Transactions.Reads;
+using TiKvActors.Regions.Transactions;
+using TiKvActors.Regions.Transactions.Reads;
 
 namespace TiKvActors.Actors.Gateway;
 

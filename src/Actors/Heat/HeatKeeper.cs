@@ -1,8 +1,8 @@
 using Akka.Actor;
 using Akka.Cluster;
-using TiKvActors.Monitoring.Heat;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Monitoring.Heat;
 
 namespace TiKvActors.Actors.Heat;
 

@@ -1,8 +1,8 @@
 using Akka.Event;
 using Google.Protobuf;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Meta;
 

@@ -1,10 +1,10 @@
 using Akka.Actor;
 using Akka.Remote;
 using Google.Protobuf;
-using TiKvActors.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Meta;
 

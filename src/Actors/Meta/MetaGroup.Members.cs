@@ -1,13 +1,13 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;

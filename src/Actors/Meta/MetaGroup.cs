@@ -1,12 +1,12 @@
 using Akka.Actor;
 using TiKvActors.Actors.Stores;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;

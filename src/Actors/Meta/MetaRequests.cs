@@ -1,11 +1,11 @@
 using Akka.Actor;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Storage.Data;
 using Region = TiKvActors.Protocol.Metapb.Region;
 

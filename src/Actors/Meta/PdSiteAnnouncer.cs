@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Akka.Cluster;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Meta;

@@ -1,6 +1,6 @@
 using Google.Protobuf;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Meta;
 

@@ -4,9 +4,9 @@ using Akka.Configuration;
 using Akka.Persistence;
 using Akka.Persistence.Journal;
 using Google.Protobuf;
-using TiKvActors.Meta;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Query = TiKvActors.Protocol.MetaQuery.Types;
 

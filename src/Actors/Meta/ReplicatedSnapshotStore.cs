@@ -3,9 +3,9 @@ using Akka.Configuration;
 using Akka.Persistence;
 using Akka.Persistence.Snapshot;
 using Google.Protobuf;
-using TiKvActors.Meta;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Query = TiKvActors.Protocol.MetaQuery.Types;
 

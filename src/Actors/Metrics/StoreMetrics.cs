@@ -1,6 +1,6 @@
 using TiKvActors.Actors.Stores;
-using TiKvActors.Feeds;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
 
 namespace TiKvActors.Actors.Metrics;
 

@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
-using TiKvActors.Monitoring.History;
+using TiKvActors.Regions.Monitoring.History;
 using TiKvActors.Storage;
 using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 

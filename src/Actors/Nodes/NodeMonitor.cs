@@ -3,8 +3,8 @@ using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
 using TiKvActors.Actors.Membership;
-using TiKvActors.Monitoring.History;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Monitoring.History;
 
 namespace TiKvActors.Actors.Nodes;
 

@@ -4,8 +4,8 @@ using Akka.Cluster.Sharding;
 using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Gateway;
-using TiKvActors.Monitoring.History;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Monitoring.History;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Nodes;

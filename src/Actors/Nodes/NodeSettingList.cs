@@ -2,8 +2,8 @@ using System.Collections.Concurrent;
 using System.Reflection;
 using Akka.Configuration;
 using Akka.Persistence;
-using TiKvActors.Monitoring.History;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Monitoring.History;
 
 namespace TiKvActors.Actors.Nodes;
 

@@ -4,7 +4,7 @@ using Akka.Pattern;
 using Akka.Persistence;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
-using TiKvActors.Etcd;
+using TiKvActors.Placement.Etcd;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
 

@@ -8,7 +8,6 @@ using Google.Protobuf;
 using TiKvActors.Actors.Backups;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
-using TiKvActors.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
@@ -16,6 +15,7 @@ using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Placement;
 

@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using Akka.Persistence;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Regions;

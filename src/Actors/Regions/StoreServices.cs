@@ -1,13 +1,13 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
-using TiKvActors.Feeds;
-using TiKvActors.Monitoring.Requests;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;

@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Storage.Resources;
 using Error = TiKvActors.Protocol.Errorpb.Error;
 

@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Routing;

@@ -1,11 +1,11 @@
 using Akka.Actor;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Feeds;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
 using TiKvActors.Storage.Data;
 using Action = System.Action;
 using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;

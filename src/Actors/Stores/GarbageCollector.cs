@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Transactions.Commands;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Transactions.Commands;
 
 namespace TiKvActors.Actors.Stores;
 

@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using Akka.Actor;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Resources;

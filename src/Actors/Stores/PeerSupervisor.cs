@@ -1,14 +1,14 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Feeds;
-using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;

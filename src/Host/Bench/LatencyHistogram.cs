@@ -3,7 +3,7 @@ using HdrHistogram;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>An HdrHistogram of latencies with three significant digits. Longer ones than a day count as a day. Thread-safe.</summary>
-public sealed class LatencyHistogram
+internal sealed class LatencyHistogram
 {
     private readonly LongConcurrentHistogram _ticks = new(1, TimeSpan.TicksPerDay, 3);
 

@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Bench;
 /// (<see cref="LoadOptions.Rate"/>), operations are due at fixed times, and their latency includes the wait for a free client. So a stall
 /// counts for all operations that it has held up. Operations that began during the warm-up are not counted.
 /// </summary>
-public sealed class LoadGenerator
+internal sealed class LoadGenerator
 {
     /// <summary>One operation on a key; the buffer holds the value to write.</summary>
     public delegate Task Operation(byte[] key, byte[] value, CancellationToken cancellation);

@@ -1,7 +1,7 @@
 namespace TiKvActors.Host.Bench;
 
 /// <summary>The settings of a load. Keys are <c>bench</c> and ten digits. Values are random bytes, which don't compress.</summary>
-public sealed record LoadOptions
+internal sealed record LoadOptions
 {
     public required string Workload { get; init; }
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Host.Bench;
 /// Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up included). Thread-safe.
 /// </summary>
 /// <param name="kinds">The kinds of operations in a mixed load; empty for other loads.</param>
-public sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
+internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 {
     private readonly ConcurrentDictionary<string, long> _errors = new(StringComparer.Ordinal);
     private long _done;
@@ -57,13 +57,13 @@ public sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 
 /// <summary>The result of a load that increments values. Their sum must have grown by the number of acknowledged increments.</summary>
 /// <param name="Undetermined">Increments that may have taken effect or not.</param>
-public sealed record Increments(long Acknowledged, long Found, long Undetermined)
+internal sealed record Increments(long Acknowledged, long Found, long Undetermined)
 {
     public bool IsRight => Found >= Acknowledged && Found <= Acknowledged + Undetermined;
 }
 
 /// <param name="Pauses">Time in which garbage collection stopped the process.</param>
-public sealed record GeneratorCost(TimeSpan Cpu, TimeSpan Pauses)
+internal sealed record GeneratorCost(TimeSpan Cpu, TimeSpan Pauses)
 {
     /// <summary>Returns what this process has used since its start.</summary>
     public static GeneratorCost Read() => new(Environment.CpuUsage.TotalTime, GC.GetTotalPauseDuration());

@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>The sum of what all stores that answered have used. CPU and memory count once for each process.</summary>
-public sealed record ServerCost
+internal sealed record ServerCost
 {
     private readonly string _stores;
 

@@ -3,7 +3,7 @@ using System.Text.Json;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Monitoring;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Host.Commands;
 

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Monitoring;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Host.Commands;
 

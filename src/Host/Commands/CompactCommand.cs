@@ -3,8 +3,8 @@ using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Monitoring;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Host.Commands;
 

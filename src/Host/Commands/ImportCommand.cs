@@ -1,7 +1,7 @@
 using System.CommandLine;
 using TiKvActors.Backup;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Monitoring;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Host.Commands;
 

@@ -1,9 +1,9 @@
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Monitoring;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Monitoring;
 using RegionInfo = TiKvActors.Client.RegionInfo;
 
 namespace TiKvActors.Host.Commands;

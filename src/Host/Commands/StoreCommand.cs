@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Monitoring;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Host.Commands;
 

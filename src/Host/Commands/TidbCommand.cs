@@ -1,6 +1,6 @@
 using System.CommandLine;
-using TiKvActors.Coprocessor;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Regions.Coprocessor;
 
 namespace TiKvActors.Host.Commands;
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Commands;
 /// <summary>
 /// The root of the program: parses the command line, runs the command, and turns every failure into a message and an exit status.
 /// </summary>
-public static class Tkv
+internal static class Tkv
 {
     public static Task<int> RunAsync(string[] args, InvocationConfiguration io, CancellationToken cancellation = default) =>
         RunAsync(Root(), args, io, cancellation);

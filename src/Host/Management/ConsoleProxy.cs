@@ -4,7 +4,7 @@ using System.Text;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
-using TiKvActors.Grpc.Web;
+using TiKvActors.Hosting.Grpc.Web;
 using Yarp.ReverseProxy.Forwarder;
 
 namespace TiKvActors.Host.Management;

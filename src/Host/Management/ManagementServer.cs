@@ -7,10 +7,10 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Grpc.Guards;
-using TiKvActors.Grpc.Pages;
-using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc.Guards;
+using TiKvActors.Hosting.Grpc.Pages;
+using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Resources;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
 using Akka.Configuration;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Serialization;
-using TiKvActors.Grpc.Web;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using Akka.Configuration;
-using TiKvActors.Grpc;
 using TiKvActors.Host.Management;
+using TiKvActors.Hosting.Grpc;
 
 namespace TiKvActors.Host.Playground;
 

@@ -1,11 +1,11 @@
 using System.Globalization;
 using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Grpc.Pages;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc.Pages;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;

@@ -5,7 +5,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>The options of <c>tkv playground</c>.</summary>
-public sealed record PlaygroundOptions
+internal sealed record PlaygroundOptions
 {
     public required int Stores { get; init; }
 

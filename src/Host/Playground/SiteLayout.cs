@@ -6,7 +6,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>The sites of a cluster on one machine, and the round trips between them.</summary>
-public sealed partial class SiteLayout
+internal sealed partial class SiteLayout
 {
     private const int MaxStores = 9;
 

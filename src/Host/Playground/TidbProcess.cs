@@ -2,8 +2,8 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
-using TiKvActors.Coprocessor;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Regions.Coprocessor;
 
 namespace TiKvActors.Host.Playground;
 

@@ -1,9 +1,9 @@
 using Akka.Configuration;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
-using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;

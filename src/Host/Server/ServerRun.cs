@@ -2,11 +2,11 @@ using System.Diagnostics;
 using System.Globalization;
 using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Grpc;
-using TiKvActors.Grpc.Pages;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Pages;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 

@@ -1,7 +1,7 @@
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>Exit statuses of every <c>tkv</c> command; scripts rely on them.</summary>
-public static class ExitCode
+internal static class ExitCode
 {
     public const int Done = 0;
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Terminal;
 /// Prints a command's output. Results go to standard output: tables for people, or one JSON document or JSON lines with <c>--json</c>.
 /// Messages and progress go to standard error.
 /// </summary>
-public sealed class Output(TextWriter results, TextWriter messages, bool json)
+internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 {
     private static readonly JsonWriterOptions _jsonOptions =
         new() { Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping };

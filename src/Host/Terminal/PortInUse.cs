@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
-using TiKvActors.Grpc.Web;
+using TiKvActors.Hosting.Grpc.Web;
 
 namespace TiKvActors.Host.Terminal;
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Terminal;
 /// Shows the progress of work that takes longer than a second, on standard error: on a terminal as one line that is redrawn, elsewhere as a
 /// new line every ten seconds. Not thread-safe.
 /// </summary>
-public sealed class ProgressLine(TextWriter messages, string what, long? totalBytes, bool terminal)
+internal sealed class ProgressLine(TextWriter messages, string what, long? totalBytes, bool terminal)
 {
     private static readonly TimeSpan _initialDelay = TimeSpan.FromSeconds(1);
 

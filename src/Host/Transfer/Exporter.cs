@@ -6,7 +6,7 @@ namespace TiKvActors.Host.Transfer;
 /// <summary>
 /// Adds the time to live to each pair. TiKV's protocol returns it for only one key at a time, so many requests are sent in parallel.
 /// </summary>
-public static class Exporter
+internal static class Exporter
 {
     public const int RequestsInFlight = 256;
 

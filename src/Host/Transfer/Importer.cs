@@ -10,7 +10,7 @@ namespace TiKvActors.Host.Transfer;
 /// Everything up to <see cref="ImportedLines"/> is acknowledged. Puts are idempotent, so an interrupted import can continue from there.
 /// </remarks>
 /// <param name="hex">Whether keys and values in the lines are hexadecimal.</param>
-public sealed class Importer(Importer.Put put, Action<long, long> progress, bool hex = false, bool allowsTtl = true)
+internal sealed class Importer(Importer.Put put, Action<long, long> progress, bool hex = false, bool allowsTtl = true)
 {
     public const int BatchKeys = 256;
     public const int BatchBytes = 512 * 1024;

@@ -10,7 +10,7 @@ namespace TiKvActors.Host.Transfer;
 /// Key and value are either hexadecimal, or escaped so that they contain no tab or newline.
 /// </summary>
 /// <param name="Ttl">The time to live, which is written rounded up to whole seconds; null if the key never expires.</param>
-public readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)
+internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)
 {
     private const string TtlField = "ttl=";
 

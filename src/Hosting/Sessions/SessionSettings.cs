@@ -1,5 +1,5 @@
 using Akka.Configuration;
-using TiKvActors.Persistence.RocksDb;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Hosting.Sessions;

@@ -1,7 +1,7 @@
 using Google.Protobuf;
-using TiKvActors.Meta;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Regions.Apply;
 

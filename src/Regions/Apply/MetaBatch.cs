@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using TiKvActors.Meta;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
@@ -9,6 +8,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;

@@ -1,4 +1,3 @@
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
@@ -8,6 +7,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage;
 

@@ -1,11 +1,11 @@
 using System.Buffers.Binary;
 using Google.Protobuf;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Scheduler;
 using ReadState = TiKvActors.Raft.ReadState;
 

@@ -1,6 +1,6 @@
 using Google.Protobuf;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Monitoring.Requests;
 
 namespace TiKvActors.Regions.Scheduler;
 

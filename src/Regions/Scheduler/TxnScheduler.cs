@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Monitoring.Requests;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
@@ -7,6 +6,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;

@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using RocksDbSharp;
-using TiKvActors.Storage.Engines;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Storage.Data;
 

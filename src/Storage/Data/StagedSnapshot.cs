@@ -1,4 +1,5 @@
 using RocksDbSharp;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using RocksDbSharp;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Storage.Engines;
 

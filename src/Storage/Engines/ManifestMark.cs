@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Storage.Engines;
 

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Storage.Engines;
 

@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text;
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Serialization;
-using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Stores;
 

@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using Google.Protobuf;
 using TiKvActors.Protocol;
-using TiKvActors.Storage.Engines;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Storage.Journal;
 
 namespace TiKvActors.Storage.Stores;

@@ -7,7 +7,7 @@ using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 

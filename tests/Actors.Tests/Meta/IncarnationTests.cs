@@ -1,8 +1,8 @@
 using System.Threading.Channels;
 using Akka.Actor;
 using Akka.Persistence;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Tests.Meta;
 

@@ -1,8 +1,8 @@
 using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
-using TiKvActors.Meta;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Tests.Meta;
 

@@ -57,7 +57,7 @@ public sealed class AkkaSettingsTests
     [InlineData("the lease needs PD", "akka.cluster.singleton.use-lease = akka.coordination.lease.tikv")]
     [InlineData("the lease needs PD", """
         akka.cluster.split-brain-resolver.lease-majority.lease-implementation = akka.own
-        akka.own.lease-class = "TiKvActors.Coordination.TikvLease, TiKvActors.Coordination"
+        akka.own.lease-class = "TiKvActors.Coordination.TikvLease, TiKvActors.Akka"
         """)]
     public async Task Setting_that_endangers_the_data_is_refused_by_name(string named, string hocon)
     {

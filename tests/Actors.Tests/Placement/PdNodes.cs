@@ -1,10 +1,10 @@
 using Akka.Actor;
 using Akka.Pattern;
 using Google.Protobuf;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Persistence.RocksDb;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 

@@ -1,4 +1,4 @@
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Tests.Calls;
 

@@ -2,7 +2,7 @@ using System.Buffers;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using TiKvActors.Caching;
+using TiKvActors.Client.Caching;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Plugins;

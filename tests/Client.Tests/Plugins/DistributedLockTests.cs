@@ -1,4 +1,4 @@
-using TiKvActors.Locks;
+using TiKvActors.Client.Locks;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Plugins;

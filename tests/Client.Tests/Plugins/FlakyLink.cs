@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Tests.Plugins;
 

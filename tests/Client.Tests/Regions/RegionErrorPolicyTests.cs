@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Tests.Regions;
 

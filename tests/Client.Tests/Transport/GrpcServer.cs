@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Protocol.Tikvpb;
-using TiKvActors.Routing;
 
 namespace TiKvActors.Client.Tests.Transport;
 

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Routing;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Tests.Transport;
 

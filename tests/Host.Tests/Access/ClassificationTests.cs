@@ -2,9 +2,9 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
 using Grpc.Reflection.V1;
-using TiKvActors.Access;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Access;
 using static TiKvActors.Host.Tests.Access.SecuredCluster;
 
 namespace TiKvActors.Host.Tests.Access;

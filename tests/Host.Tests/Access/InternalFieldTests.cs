@@ -1,6 +1,6 @@
 using Grpc.Core;
-using TiKvActors.Grpc.Services;
 using TiKvActors.Host.Tests.Metrics;
+using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using static TiKvActors.Host.Tests.Access.SecuredCluster;

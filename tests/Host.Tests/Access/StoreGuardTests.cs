@@ -1,8 +1,8 @@
 using Google.Protobuf;
-using TiKvActors.Access;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Access;
 using static TiKvActors.Host.Tests.Access.SecuredCluster;
 using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 using Region = TiKvActors.Protocol.Metapb.Region;

@@ -14,8 +14,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
-using TiKvActors.Grpc.Web;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc.Web;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Host.Tests.Applications;

@@ -1,6 +1,6 @@
 using Google.Protobuf;
-using TiKvActors.Feeds;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Regions.Feeds;
 
 namespace TiKvActors.Regions.Tests.Feeds;
 

@@ -1,6 +1,6 @@
-using TiKvActors.Feeds;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Feeds;
 
 namespace TiKvActors.Regions.Tests.Feeds;
 

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Deadlockpb;
@@ -10,6 +9,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage.Mvcc;

@@ -1,4 +1,4 @@
-using TiKvActors.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring.Requests;
 
 namespace TiKvActors.Regions.Tests.Peers;
 

@@ -11,7 +11,7 @@ public abstract class JournalPluginTests : PluginTests
 
     protected string Writer { get; } = Guid.NewGuid().ToString();
 
-    protected IActorRef Journal => Akka.Persistence.Persistence.Instance.Apply(System).JournalFor(PluginId);
+    protected IActorRef Journal => global::Akka.Persistence.Persistence.Instance.Apply(System).JournalFor(PluginId);
 
     protected abstract string PluginId { get; }
 

@@ -11,7 +11,7 @@ public abstract class SnapshotStorePluginTests : PluginTests
 
     protected abstract string PluginId { get; }
 
-    private IActorRef Snapshots => Akka.Persistence.Persistence.Instance.Apply(System).SnapshotStoreFor(PluginId);
+    private IActorRef Snapshots => global::Akka.Persistence.Persistence.Instance.Apply(System).SnapshotStoreFor(PluginId);
 
     // ---- Selection. There are five snapshots, with the numbers 10 to 50. The first one was taken at noon,
     // and each following one a minute later.

@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using TiKvActors.Etcd;
+using TiKvActors.Placement.Etcd;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
 

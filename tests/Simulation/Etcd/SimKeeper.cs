@@ -1,4 +1,4 @@
-using TiKvActors.Etcd;
+using TiKvActors.Placement.Etcd;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
 

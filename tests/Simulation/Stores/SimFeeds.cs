@@ -1,9 +1,9 @@
 using TiKvActors.Actors.Routing;
-using TiKvActors.Feeds;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 

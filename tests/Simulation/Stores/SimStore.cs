@@ -8,8 +8,8 @@ using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Transactions;
 using TiKvActors.Storage;
-using TiKvActors.Transactions;
 
 namespace TiKvActors.Simulation.Stores;
 

@@ -1,8 +1,8 @@
 using TiKvActors.Client;
 using TiKvActors.Client.Watches;
-using TiKvActors.Feeds;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Feeds;
 using ReadIndexRequest = TiKvActors.Protocol.Kvrpcpb.ReadIndexRequest;
 using ReadIndexResponse = TiKvActors.Protocol.Kvrpcpb.ReadIndexResponse;
 

@@ -1,0 +1,30 @@
+using System.Runtime.InteropServices;
+using Akka.Actor;
+using Akka.Serialization;
+
+namespace TiKvActors.Actors.Journal;
+
+/// <summary>Serializes and deserializes payloads. Uses Akka's transport information, because an event may hold actor references.</summary>
+public sealed class PayloadCodec(ExtendedActorSystem system)
+{
+    private readonly Akka.Serialization.Serialization _serialization = system.Serialization;
+
+    public (int SerializerId, string Manifest, byte[] Bytes) Encode(object payload)
+    {
+        var serializer = _serialization.FindSerializerFor(payload);
+        var bytes = Akka.Serialization.Serialization.WithTransport(system, (serializer, payload), static s => s.serializer.ToBinary(s.payload));
+        // The serializer returns a byte array as it is, and the array's owner may change it later: copy it.
+        return (serializer.Identifier, Akka.Serialization.Serialization.ManifestFor(serializer, payload),
+            ReferenceEquals(bytes, payload) ? [.. bytes] : bytes);
+    }
+
+    public object Decode(ReadOnlyMemory<byte> bytes, int serializerId, string manifest)
+    {
+        // Avoid a copy: a record's payload usually has an array of its own.
+        var array = MemoryMarshal.TryGetArray(bytes, out var segment) && segment.Offset == 0 && segment.Count == segment.Array!.Length
+            ? segment.Array
+            : bytes.ToArray();
+        return Akka.Serialization.Serialization.WithTransport(system, (_serialization, array, serializerId, manifest), static s =>
+            s._serialization.Deserialize(s.array, s.serializerId, s.manifest));
+    }
+}

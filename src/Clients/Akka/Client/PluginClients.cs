@@ -1,0 +1,63 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using Akka.Actor;
+using Akka.Configuration;
+using Akka.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace TiKvActors.Client;
+
+/// <summary>Finds the clients of an actor system's plugins. Plugins with the same connection string share one. Thread-safe.</summary>
+internal sealed class PluginClients(ActorSystem system) : IExtension
+{
+    private readonly Dictionary<string, TikvClient> _owned = [];
+
+    /// <summary>The application's loggers; null without Akka.Hosting.</summary>
+    public ILoggerFactory? Loggers => FindService<ILoggerFactory>();
+
+    public static PluginClients Of(ActorSystem system) => system.WithExtension<PluginClients, Provider>();
+
+    /// <summary>Returns the settings that every plugin has, in HOCON. Leaves out those that are null.</summary>
+    public static string ToHocon(string? connectionString, string? keyPrefix)
+    {
+        return Line("connection-string", connectionString) + Line("key-prefix", keyPrefix);
+
+        static string Line(string name, string? text) =>
+            text is null ? "" : $"{name} = \"{JsonEncodedText.Encode(text, JavaScriptEncoder.UnsafeRelaxedJsonEscaping)}\"\n";
+    }
+
+    /// <param name="plugin">The plugin's section of the configuration.</param>
+    /// <exception cref="ConfigurationException">Neither the section nor the application names a cluster.</exception>
+    /// <exception cref="InvalidRequestException">The connection string is malformed.</exception>
+    public ITikvClient For(Config plugin)
+    {
+        if (plugin.GetString("connection-string") is { Length: > 0 } connectionString)
+            return Open(connectionString);
+        if (system.Settings.Setup.Get<TikvClientSetup>() is { HasValue: true } setup)
+            return setup.Value.ClientOf(system);
+        return FindService<ITikvClient>() ?? throw new ConfigurationException(
+            "the plugin has no cluster: give it a connection string, or call AddTikvClient, AddTiKvActors or WithTikv");
+    }
+
+    private TikvClient Open(string connectionString)
+    {
+        lock (_owned)
+        {
+            if (_owned.TryGetValue(connectionString, out var client))
+                return client;
+            client = new TikvClient(connectionString, new TikvClientOptions { LoggerFactory = Loggers });
+            system.RegisterOnTermination(client.Dispose);
+            return _owned[connectionString] = client;
+        }
+    }
+
+    private T? FindService<T>() where T : class =>
+        system.Settings.Setup.Get<DependencyResolverSetup>() is { HasValue: true } setup
+            ? setup.Value.DependencyResolver.GetService<T>()
+            : null;
+
+    private sealed class Provider : ExtensionIdProvider<PluginClients>
+    {
+        public override PluginClients CreateExtension(ExtendedActorSystem system) => new(system);
+    }
+}

@@ -1,0 +1,33 @@
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Backup.Cluster;
+
+/// <summary>
+/// Chooses a follower, and stays with its store, which may have pinned a snapshot. If that store keeps failing, goes on to the leader.
+/// Serves one request at a time.
+/// </summary>
+internal sealed class FollowerChoice(Func<double> random) : IReplicaChoice
+{
+    /// <summary>Enough for the errors of a split or an election, which another store would return, too.</summary>
+    private const int MaxFailures = 3;
+
+    private ulong _storeId;
+    private int _failures;
+
+    public Peer Choose(CachedRegion region, Context context, StoreTable stores)
+    {
+        var usable = region.Region.Peers
+            .Where(p => _failures < MaxFailures && p.Role != PeerRole.Learner && !stores.IsSilent(p.StoreId)).ToList();
+        var chosen = usable.Find(p => p.StoreId == _storeId)
+            ?? usable.Where(p => p.Id != region.Target.Id).MinBy(_ => random())
+            ?? region.Target;
+        (_storeId, context.ReplicaRead) = (chosen.StoreId, _failures < MaxFailures);
+        return chosen;
+    }
+
+    public void Failed() => _failures++;
+
+    public void Answered() => _failures = 0;
+}

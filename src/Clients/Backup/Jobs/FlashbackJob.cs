@@ -1,0 +1,104 @@
+using System.IO.Hashing;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Imports;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Backup.Jobs;
+
+/// <summary>
+/// Gives the transactional keys of a range the values that they had at a timestamp. All regions are closed before the commit timestamp is
+/// chosen, so no snapshot sees only a part of the change.
+/// </summary>
+internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong version)
+{
+    /// <summary>How long an interrupted flashback can be repeated with the same timestamp. Its regions stay closed until it is.</summary>
+    private static readonly TimeSpan _barrierTtl = TimeSpan.FromDays(1);
+
+    /// <returns>A timestamp from just before the flashback.</returns>
+    public async Task<ulong> RunAsync(CancellationToken cancellation)
+    {
+        var startTs = await cluster.TimestampAsync(cancellation);
+        if (version >= startTs)
+            throw new InvalidRequestException("the time of a flashback must be in the past");
+        if ((await cluster.ClockAsync(cancellation)).Timeline.Skips(version))
+            throw new InvalidRequestException($"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.SetBack}");
+        if (await new ImportRecords(cluster).FindOverlappingAsync([range], cancellation) is { } import)
+            throw ImportRecords.InTheWay(import);
+        await CheckSafePointAsync(cancellation);
+        await CheckVersionsAsync(cancellation);
+        await WaitForOldTransactionsAsync(cancellation);
+        await ResolveEndedTransactionsAsync(startTs, cancellation);
+        var id = $"flashback-{XxHash3.HashToUInt64([.. range.Start.Span, .. range.End.Span]):x16}";
+        var barrier = new VersionHold(cluster, id, version, _barrierTtl);
+        if (!await barrier.TrySetAsync(cancellation))
+            await CheckSafePointAsync(cancellation);
+
+        var commitTs = 0ul;
+        try
+        {
+            await cluster.SendToRegionsAsync("closing a region", [range], Prepare, isExclusive: true, cancellation);
+            commitTs = await cluster.TimestampAsync(cancellation);
+            await cluster.SendToRegionsAsync("flashback of a region", [range], Finish, isExclusive: false, cancellation);
+        }
+        catch (TikvException e)
+        {
+            throw new BackupException($"{e.Message}. The range may be closed until the flashback to {version} is repeated", e);
+        }
+
+        await barrier.DeleteAsync(cancellation);
+        return commitTs - 1;
+
+        PrepareFlashbackToVersionRequest Prepare(RowRange part) =>
+            new() { StartKey = part.Start, EndKey = part.End, Version = version, StartTs = startTs };
+
+        FlashbackToVersionRequest Finish(RowRange part) =>
+            new() { StartKey = part.Start, EndKey = part.End, Version = version, StartTs = startTs, CommitTs = commitTs };
+    }
+
+    private async Task CheckSafePointAsync(CancellationToken cancellation)
+    {
+        var safePoint = (await cluster.Admin.GetGcStateAsync(cancellation)).TxnSafePoint;
+        var time = (await cluster.ClockAsync(cancellation)).TimeOf(safePoint);
+        if (version < safePoint)
+            throw new SnapshotTooOldException($"versions from before {time:u} are gone (tikv.gc.life-time): restore a backup instead");
+    }
+
+    /// <summary>Reads a row of each region, so that no region is closed if one of them lacks the old versions.</summary>
+    private async Task CheckVersionsAsync(CancellationToken cancellation)
+    {
+        await foreach (var part in cluster.DivideAsync([range], cancellation))
+        {
+            var reader = new RowReader(cluster, part, new ExportRowsRequest { Version = version, PageBytes = 1, ChecksumOnly = true });
+            if ((await reader.ReadAsync(cancellation)).ErasedAt > version)
+                throw new SnapshotTooOldException("KvDeleteRange has erased versions here since that time: restore a backup instead");
+        }
+    }
+
+    /// <summary>Commits the locks that committed transactions have left, so that undoing the flashback restores their values.</summary>
+    private async Task ResolveEndedTransactionsAsync(ulong startTs, CancellationToken cancellation)
+    {
+        try
+        {
+            await cluster.ClearLocksAsync(range, startTs, cancellation);
+        }
+        catch (ServerErrorException e) when (e.Message.Contains("is in flashback progress", StringComparison.Ordinal))
+        {
+            // An interrupted flashback has closed a region, and has done this before.
+        }
+    }
+
+    /// <summary>A flashback rolls back all locks, but those that are older than its timestamp may stand for committed values.</summary>
+    private async Task WaitForOldTransactionsAsync(CancellationToken cancellation)
+    {
+        var call = cluster.Start("waiting for older transactions", cancellation);
+        while (await cluster.ClearLocksAsync(range, version, cancellation) is { } held)
+        {
+            cluster.Locks.NoteLock(call, held);
+            await call.PauseAsync(BackoffKind.Contention);
+        }
+    }
+}

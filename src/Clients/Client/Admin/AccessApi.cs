@@ -1,0 +1,84 @@
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client;
+
+/// <summary>Manages the grants of users and the limits of keyspaces (docs/operating/access.md). Thread-safe.</summary>
+public sealed class AccessApi
+{
+    private readonly ClusterConnection _cluster;
+
+    internal AccessApi(ClusterConnection cluster) => _cluster = cluster;
+
+    /// <summary>Returns whether access control is on, and all grants and limits.</summary>
+    public async Task<AccessInfo> GetAsync(CancellationToken cancellationToken = default)
+    {
+        var call = await _cluster.StartAsync(new Operation("listing the grants"), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        var response = await _cluster.Pd.AskAsync<GetAccessResponse>(call, () => new GetAccessRequest()).ConfigureAwait(false);
+        return new AccessInfo(
+            response.Policy.IsEnabled,
+            [.. response.Policy.Grants.Select(g => new UserGrant(g.User, (Privilege)g.Privilege, g.Keyspace is "" ? null : g.Keyspace))],
+            [
+                .. response.Policy.Limits.Select(limit => new KeyspaceLimits(
+                    limit.Keyspace, limit.HasRequestsPerSecond ? int.CreateSaturating(limit.RequestsPerSecond) : null,
+                    limit.HasMaxBytes ? long.CreateSaturating(limit.MaxBytes) : null,
+                    (long)response.Sizes.GetValueOrDefault(limit.KeyspaceId))),
+            ]);
+    }
+
+    /// <summary>Gives a user a grant. Giving it again does no harm.</summary>
+    /// <returns>HOST:PORT of the nodes that have not confirmed the change. They get it when they reach PD.</returns>
+    /// <exception cref="ServerErrorException">The change is invalid, or would leave the caller without the grant admin.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task<IReadOnlyList<string>> GrantAsync(UserGrant grant, CancellationToken cancellationToken = default) =>
+        ChangeAsync(new ChangeAccessRequest { Grant = ToMessage(grant) }, cancellationToken);
+
+    /// <summary>Takes a grant away, also from open streams. The user must have exactly this grant.</summary>
+    /// <inheritdoc cref="GrantAsync"/>
+    public Task<IReadOnlyList<string>> RevokeAsync(UserGrant grant, CancellationToken cancellationToken = default) =>
+        ChangeAsync(new ChangeAccessRequest { Revoke = ToMessage(grant) }, cancellationToken);
+
+    /// <summary>Takes all grants of a user away.</summary>
+    /// <inheritdoc cref="GrantAsync"/>
+    public Task<IReadOnlyList<string>> RemoveUserAsync(string user, CancellationToken cancellationToken = default) =>
+        ChangeAsync(new ChangeAccessRequest { RemoveUser = user }, cancellationToken);
+
+    /// <summary>Turns access control on or off. Turning it on needs TLS, and the caller must have the grant admin.</summary>
+    /// <inheritdoc cref="GrantAsync"/>
+    public Task<IReadOnlyList<string>> SetEnabledAsync(bool isEnabled, CancellationToken cancellationToken = default) =>
+        ChangeAsync(new ChangeAccessRequest { Enable = isEnabled }, cancellationToken);
+
+    /// <summary>Changes the limits of a keyspace. Null leaves a limit as it is, and 0 lifts it.</summary>
+    /// <param name="keyspace">The name of the keyspace.</param>
+    /// <param name="requestsPerSecond">The requests that each store admits.</param>
+    /// <param name="maxBytes">The size from which the keyspace accepts no more data; at least 1 MiB.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="ArgumentOutOfRangeException">A limit is negative.</exception>
+    /// <inheritdoc cref="GrantAsync"/>
+    public Task<IReadOnlyList<string>> SetLimitsAsync(
+        string keyspace, int? requestsPerSecond = null, long? maxBytes = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(requestsPerSecond ?? 0, nameof(requestsPerSecond));
+        ArgumentOutOfRangeException.ThrowIfNegative(maxBytes ?? 0, nameof(maxBytes));
+        var limit = new KeyspaceLimit { Keyspace = keyspace };
+        if (requestsPerSecond is { } requests)
+            limit.RequestsPerSecond = (uint)requests;
+        if (maxBytes is { } bytes)
+            limit.MaxBytes = (ulong)bytes;
+        return ChangeAsync(new ChangeAccessRequest { Limit = limit }, cancellationToken);
+    }
+
+    private static Grant ToMessage(UserGrant grant)
+    {
+        ArgumentNullException.ThrowIfNull(grant);
+        return new Grant { User = grant.User, Privilege = (Grant.Types.Privilege)grant.Privilege, Keyspace = grant.Keyspace ?? "" };
+    }
+
+    private async Task<IReadOnlyList<string>> ChangeAsync(ChangeAccessRequest request, CancellationToken cancellationToken)
+    {
+        var call = await _cluster.StartAsync(new Operation("change of access"), CallKind.IdempotentWrite, cancellationToken)
+            .ConfigureAwait(false);
+        return (await _cluster.Pd.ChangeAsync<ChangeAccessResponse>(call, request.Clone).ConfigureAwait(false)).UnconfirmedNodes;
+    }
+}

@@ -1,0 +1,100 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client;
+
+/// <summary>
+/// A lock that a transaction holds. The lock of the transaction's primary key decides whether the whole transaction is committed.
+/// </summary>
+/// <param name="Key">The locked key. It begins with the prefix of its keyspace, unless that is the client's own.</param>
+/// <param name="Primary">The primary key of the transaction, in the same form.</param>
+/// <param name="Transaction">The start timestamp of the transaction.</param>
+/// <param name="Ttl">
+/// The time from the transaction's start until the lock expires. Other clients may then roll the transaction back. Heartbeats prolong only
+/// the lock of the primary key.
+/// </param>
+/// <param name="Kind">The operation that the transaction is about to perform on the key.</param>
+public sealed record HeldLock(byte[] Key, byte[] Primary, ulong Transaction, TimeSpan Ttl, Op Kind)
+{
+    /// <summary>The locked key as requests have it: always with the prefix of its keyspace.</summary>
+    public ByteString RequestKey { get; init; } = ByteString.Empty;
+}
+
+public sealed partial class AdminApi
+{
+    private const uint LocksPerPage = 1024;
+
+    /// <summary>
+    /// Lists the oldest locks in all keyspaces, oldest first. They belong to transactions that are still running, or whose client has died.
+    /// This call sends requests to every region.
+    /// </summary>
+    /// <param name="limit">The maximum number of locks to return; at least 1.</param>
+    public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(int limit, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
+        // The youngest lock comes first, so that it is removed when there are too many.
+        var oldest = new PriorityQueue<LockInfo, ulong>();
+        var (start, after) = (ByteString.Empty, ByteString.Empty);
+        Call? ofPage = null;
+        while (true)
+        {
+            var call = ofPage ??= Start("listing the locks", cancellationToken);
+            var region = await RegionAtAsync(call, start).ConfigureAwait(false);
+            var page = await _cluster.Router.TryAsync<ScanLockResponse>(call, region, () => new ScanLockRequest
+            {
+                MaxVersion = ulong.MaxValue,
+                StartKey = after,
+                Limit = LocksPerPage,
+                AllKeyspaces = true,
+            }).ConfigureAwait(false);
+            if (page is null)
+                continue;
+            ofPage = null;
+            if (page.Error is { } error)
+                throw call.Refused(error.Abort);
+            foreach (var held in page.Locks)
+            {
+                oldest.Enqueue(held, ulong.MaxValue - held.LockVersion);
+                if (oldest.Count > limit)
+                    oldest.Dequeue();
+            }
+
+            // Continue at the first possible key after the last lock.
+            after = page.Locks.Count < LocksPerPage ? ByteString.Empty : ByteString.CopyFrom([.. page.Locks[^1].Key.Span, 0]);
+            start = after.IsEmpty ? region.Region.EndKey : RegionKeys.FromTxnKey(after);
+            if (start.IsEmpty)
+                break;
+        }
+
+        return [.. oldest.UnorderedItems.Select(i => i.Element).OrderBy(l => l.LockVersion).Select(Describe)];
+    }
+
+    /// <param name="regionKey">A key in the form that PD uses; empty for the first region.</param>
+    private async Task<CachedRegion> RegionAtAsync(Call call, ByteString regionKey)
+    {
+        while (true)
+        {
+            var response = await AskPdAsync<ScanRegionsResponse>(
+                call, () => new ScanRegionsRequest { StartKey = regionKey, Limit = 1 }).ConfigureAwait(false);
+            if (response.Regions is [var found] && CachedRegion.Create(_cluster.Keys, found.Region_, found.Leader) is { } region)
+                return region;
+            call.Failed(Problem.Other, "PD does not know all regions yet");
+            await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
+        }
+    }
+
+    private HeldLock Describe(LockInfo held)
+    {
+        var keys = _cluster.TxnKeys;
+        return new HeldLock(
+            UserKey(held.Key), UserKey(held.PrimaryLock), held.LockVersion, TimeSpan.FromMilliseconds(held.LockTtl), held.LockType)
+        {
+            RequestKey = held.Key,
+        };
+
+        byte[] UserKey(ByteString key) => keys.Contains(key) ? keys.ToUserKey(key).ToArray() : key.ToByteArray();
+    }
+}

@@ -1,0 +1,112 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client;
+
+/// <summary>The size of a store's table files and write-ahead logs before and after a compaction.</summary>
+public readonly record struct StoreCompaction(ulong BytesBefore, ulong BytesAfter);
+
+public sealed partial class AdminApi
+{
+    private static readonly TimeSpan _compactionPollInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>Lists the states of all stores in the order of their ids, including the removed ones.</summary>
+    public async Task<IReadOnlyList<StoreStatus>> ListStoreStatusAsync(CancellationToken cancellationToken = default) =>
+        (await AskForStatusAsync(Start("listing the stores", cancellationToken), 0).ConfigureAwait(false)).Stores;
+
+    /// <summary>Returns the state of a store.</summary>
+    /// <returns>Null if there is no such store.</returns>
+    public async Task<StoreStatus?> GetStoreStatusAsync(ulong storeId, CancellationToken cancellationToken = default)
+    {
+        if (storeId == 0)
+            return null;
+        var response = await AskForStatusAsync(Start($"looking up store {storeId}", cancellationToken), storeId).ConfigureAwait(false);
+        return response.Stores.FirstOrDefault();
+    }
+
+    /// <summary>
+    /// Removes a store: PD moves its replicas to other stores and does not let it return. The removal has only begun when this call
+    /// returns; the store's status shows the progress. Repeating the call does no harm.
+    /// </summary>
+    /// <param name="physicallyDestroyed">
+    /// True if the store will never run again. A new store may then use its address at once. Refused while the store is alive.
+    /// </param>
+    /// <exception cref="ServerErrorException">
+    /// The store is unknown, already removed, or the last one; or it is alive, although <paramref name="physicallyDestroyed"/> is true.
+    /// </exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task RemoveStoreAsync(ulong storeId, bool physicallyDestroyed = false, CancellationToken cancellationToken = default) =>
+        ChangeAsync<RemoveStoreResponse>(
+            $"removal of store {storeId}",
+            () => new RemoveStoreRequest { StoreId = storeId, PhysicallyDestroyed = physicallyDestroyed },
+            cancellationToken);
+
+    /// <summary>Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.</summary>
+    /// <exception cref="ServerErrorException">The store is unknown, or its removal cannot be cancelled any more.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task CancelStoreRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
+        ChangeAsync<CancelStoreRemovalResponse>(
+            $"cancelling the removal of store {storeId}", () => new CancelStoreRemovalRequest { StoreId = storeId }, cancellationToken);
+
+    /// <summary>
+    /// Has a store rewrite all its files without deleted, overwritten and expired data, and waits for the end. Stores return most of that
+    /// space by themselves, so this is rarely needed. The call has no time limit as long as the store answers. If it is cancelled, the
+    /// store goes on.
+    /// </summary>
+    /// <param name="progress">Receives the part that is done, from 0 to 1.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The id is 0.</exception>
+    /// <exception cref="ConnectionFailedException">The store does not exist, or does not answer.</exception>
+    /// <exception cref="ServerErrorException">The store's disk has failed, or has too little free space.</exception>
+    public async Task<StoreCompaction> CompactStoreAsync(
+        ulong storeId, IProgress<double>? progress = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(storeId);
+        var state = await AskForCompactionAsync(storeId, number: 0, cancellationToken).ConfigureAwait(false);
+        while (!state.HasEnded)
+        {
+            progress?.Report((double)state.StepsDone / Math.Max(1, state.Steps));
+            await Task.Delay(_compactionPollInterval, _cluster.Environment.Time, cancellationToken).ConfigureAwait(false);
+            state = await AskForCompactionAsync(storeId, state.Number, cancellationToken).ConfigureAwait(false);
+        }
+
+        return state.Error.Length == 0
+            ? new StoreCompaction(state.BytesBefore, state.BytesNow)
+            : throw new ServerErrorException($"store {storeId} was not compacted completely: {state.Error}");
+    }
+
+    /// <summary>
+    /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this call returns:
+    /// <see cref="GetReplicationAsync"/> shows the progress. Repeating the call does no harm.
+    /// </summary>
+    /// <exception cref="ServerErrorException">Regions already have more replicas than that, or too few stores are up.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task SetReplicasAsync(int replicas, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(replicas, 1);
+        return ChangeAsync<SetReplicasResponse>(
+            "change of the number of replicas", () => new SetReplicasRequest { Replicas = (uint)replicas }, cancellationToken);
+    }
+
+    /// <summary>Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.</summary>
+    public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default) =>
+        (await AskForStatusAsync(Start("reading the number of replicas", cancellationToken), 0).ConfigureAwait(false)).Replication
+        ?? new Replication();
+
+    private async Task<CompactStoreResponse> AskForCompactionAsync(ulong storeId, ulong number, CancellationToken cancellationToken)
+    {
+        try
+        {
+            // A compaction changes no data, so its outcome is never undetermined.
+            var request = new CompactStoreRequest { StoreId = storeId, Number = number };
+            return await AskNodeAsync<CompactStoreResponse>($"compaction of store {storeId}", CallKind.Read, request, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (DeadlineExceededException e)
+        {
+            throw new ConnectionFailedException($"store {storeId} does not answer: {e.Message}", e);
+        }
+    }
+
+    private Task<GetStoreStatusResponse> AskForStatusAsync(Call call, ulong storeId) =>
+        AskPdAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });
+}

@@ -1,0 +1,85 @@
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
+
+namespace TiKvActors.Client;
+
+/// <summary>Manages the schedules by which PD makes backups. Thread-safe.</summary>
+public sealed class BackupScheduleApi
+{
+    private readonly ClusterConnection _cluster;
+
+    internal BackupScheduleApi(ClusterConnection cluster) => _cluster = cluster;
+
+    /// <summary>Lists the schedules in the order of their names.</summary>
+    public async Task<IReadOnlyList<BackupScheduleInfo>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        var call = await _cluster.StartAsync(new Operation("listing the backup schedules"), CallKind.Read, cancellationToken)
+            .ConfigureAwait(false);
+        var response = await _cluster.Pd.AskAsync<ListBackupSchedulesResponse>(call, () => new ListBackupSchedulesRequest())
+            .ConfigureAwait(false);
+        return [.. response.Schedules.Select(status => new BackupScheduleInfo(status))];
+    }
+
+    /// <summary>Finds a schedule by its name.</summary>
+    /// <returns>Null if there is no such schedule.</returns>
+    public async Task<BackupScheduleInfo?> GetAsync(string name, CancellationToken cancellationToken = default) =>
+        (await ListAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(info => info.Schedule.Name == name);
+
+    /// <summary>Adds a schedule. Adding the same one again does no harm.</summary>
+    /// <exception cref="InvalidRequestException">The retention is not positive.</exception>
+    /// <exception cref="ServerErrorException">The schedule is invalid, or a different one has its name.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public async Task<BackupScheduleInfo> AddAsync(BackupSchedule schedule, CancellationToken cancellationToken = default)
+    {
+        if (schedule.KeepCount <= 0 || schedule.KeepFor <= TimeSpan.Zero)
+            throw new InvalidRequestException("the number of backups to keep, and the time for which to keep them, must be more than 0");
+        var spec = new BackupScheduleSpec
+        {
+            Name = schedule.Name,
+            Cron = schedule.Cron,
+            Location = schedule.Location,
+            Keyspace = schedule.Keyspace ?? "",
+            KeepCount = schedule.KeepCount ?? 0,
+            KeepMillis = (long)Math.Ceiling(schedule.KeepFor?.TotalMilliseconds ?? 0),
+            KeyFile = schedule.KeyFile ?? "",
+            KeyVariable = schedule.KeyVariable ?? "",
+        };
+        if (schedule.BytesPerSecond is { } rate)
+            spec.BytesPerSecond = rate;
+        return new(await SendAsync("adding a backup schedule", () => new AddBackupScheduleRequest { Spec = spec }, cancellationToken)
+            .ConfigureAwait(false));
+    }
+
+    /// <summary>Begins a backup now, even if the schedule is paused, unless one is running. Does not wait for the backup.</summary>
+    /// <exception cref="ServerErrorException">There is no such schedule.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public async Task<BackupScheduleInfo> RunAsync(string name, CancellationToken cancellationToken = default) =>
+        new(await ChangeAsync(name, Change.Run, cancellationToken).ConfigureAwait(false));
+
+    /// <summary>Pauses a schedule, and stops its current backup.</summary>
+    /// <inheritdoc cref="RunAsync"/>
+    public async Task<BackupScheduleInfo> PauseAsync(string name, CancellationToken cancellationToken = default) =>
+        new(await ChangeAsync(name, Change.Pause, cancellationToken).ConfigureAwait(false));
+
+    /// <summary>Resumes a schedule. If it has missed a backup, it begins one at once.</summary>
+    /// <inheritdoc cref="RunAsync"/>
+    public async Task<BackupScheduleInfo> ResumeAsync(string name, CancellationToken cancellationToken = default) =>
+        new(await ChangeAsync(name, Change.Resume, cancellationToken).ConfigureAwait(false));
+
+    /// <summary>Removes a schedule, and stops its current backup. Its backups are not deleted.</summary>
+    /// <inheritdoc cref="RunAsync"/>
+    public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
+        ChangeAsync(name, Change.Remove, cancellationToken);
+
+    private Task<BackupScheduleStatus> ChangeAsync(string name, Change change, CancellationToken cancellationToken) => SendAsync(
+        $"change of backup schedule {name}", () => new ChangeBackupScheduleRequest { Name = name, Change = change }, cancellationToken);
+
+    private async Task<BackupScheduleStatus> SendAsync(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
+    {
+        var call = await _cluster.StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        return (await _cluster.Pd.ChangeAsync<BackupScheduleResponse>(call, build).ConfigureAwait(false)).Schedule;
+    }
+}

@@ -1,0 +1,72 @@
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+using Change = TiKvActors.Protocol.ChangeFeedRequest.Types.Change;
+
+namespace TiKvActors.Client;
+
+/// <summary>Manages the named feeds, which PD's node runs. Thread-safe.</summary>
+public sealed class FeedApi
+{
+    private readonly ClusterConnection _cluster;
+
+    internal FeedApi(ClusterConnection cluster) => _cluster = cluster;
+
+    /// <summary>Lists the feeds in the order of their names.</summary>
+    public async Task<IReadOnlyList<FeedInfo>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        var call = await _cluster.StartAsync(new Operation("listing the feeds"), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        var response = await _cluster.Pd.AskAsync<ListFeedsResponse>(call, () => new ListFeedsRequest()).ConfigureAwait(false);
+        return [.. response.Feeds.Select(status => new FeedInfo(status))];
+    }
+
+    /// <summary>Finds a feed by its name.</summary>
+    /// <returns>Null if there is no such feed.</returns>
+    public async Task<FeedInfo?> GetAsync(string name, CancellationToken cancellationToken = default) =>
+        (await ListAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(info => info.Feed.Name == name);
+
+    /// <summary>Creates a feed, which begins after the call has returned. Creating the same one again does no harm.</summary>
+    /// <exception cref="ServerErrorException">The feed is invalid, or a different one has its name.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task CreateAsync(Feed feed, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(feed);
+        var spec = new FeedSpec
+        {
+            Name = feed.Name,
+            Location = feed.Location,
+            Keyspace = feed.Keyspace ?? "",
+            KeyFile = feed.KeyFile ?? "",
+            KeyVariable = feed.KeyVariable ?? "",
+            KeepMillis = (long)feed.KeepFor.TotalMilliseconds,
+            MaxGcLagMillis = (long)feed.MaxGcLag.TotalMilliseconds,
+        };
+        return SendAsync("creating a feed", () => new CreateFeedRequest { Spec = spec }, cancellationToken);
+    }
+
+    /// <summary>Pauses a feed. It still holds garbage collection back, up to <see cref="Feed.MaxGcLag"/>.</summary>
+    /// <exception cref="ServerErrorException">There is no such feed.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    public Task PauseAsync(string name, CancellationToken cancellationToken = default) =>
+        ChangeAsync(name, Change.Pause, cancellationToken);
+
+    /// <summary>Lets a feed go on from its checkpoint.</summary>
+    /// <inheritdoc cref="PauseAsync"/>
+    public Task ResumeAsync(string name, CancellationToken cancellationToken = default) =>
+        ChangeAsync(name, Change.Resume, cancellationToken);
+
+    /// <summary>Removes a feed. What it has written stays, and can be restored.</summary>
+    /// <inheritdoc cref="PauseAsync"/>
+    public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
+        ChangeAsync(name, Change.Remove, cancellationToken);
+
+    private Task ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
+        SendAsync($"change of feed {name}", () => new ChangeFeedRequest { Name = name, Change = change }, cancellationToken);
+
+    private async Task SendAsync(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
+    {
+        var call = await _cluster.StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        await _cluster.Pd.ChangeAsync<FeedResponse>(call, build).ConfigureAwait(false);
+    }
+}

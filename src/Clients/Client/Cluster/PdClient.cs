@@ -1,0 +1,306 @@
+using Grpc.Core;
+using TiKvActors.Client.Transport;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Cluster;
+
+/// <summary>
+/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them, but the client begins
+/// with the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests must go to the leader of PD, and the
+/// other PD members name that leader. Thread-safe.
+/// </summary>
+internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment) : IPdCalls
+{
+    /// <summary>
+    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is
+    /// about to start.
+    /// </summary>
+    private const int MaxRefusedRounds = 4;
+
+    private static readonly TimeSpan _followInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>A slower answer may have been forwarded from another site.</summary>
+    private static readonly TimeSpan _nearAnswer = TimeSpan.FromMilliseconds(10);
+
+    private volatile string _current = endpoints[0].ToString();
+    private volatile string[] _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Distinct()];
+    private long _followedAt = environment.Time.GetTimestamp();
+
+    /// <summary>The id of the cluster; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
+    public ulong ClusterId { get; private set; }
+
+    /// <summary>Whether the cluster is one of TiKV itself. Known once the client has connected.</summary>
+    public bool IsTikv { get; private set; }
+
+    /// <summary>HOST:PORT of the client's endpoints, and then of PD's other members.</summary>
+    public IReadOnlyList<string> Addresses => _addresses;
+
+    /// <summary>Keeps <see cref="Addresses"/> up to date. After the last known member has died, it would be too late to ask.</summary>
+    public async Task DiscoverMembersAsync(CancellationToken closing)
+    {
+        var timeout = environment.Options.PdAttemptTimeout;
+        while (!closing.IsCancellationRequested)
+        {
+            try
+            {
+                var call = new Call(new Operation("listing members"), CallKind.Read, timeout * _addresses.Length, environment, closing);
+                var answer = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest()).ConfigureAwait(false);
+                if (answer?.Header.ClusterId == ClusterId)
+                {
+                    var members = answer.Members.SelectMany(member => member.ClientUrls).Select(AddressOf).OfType<string>();
+                    _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Union(members)];
+                }
+            }
+            catch (Exception e) when (e is TikvException or OperationCanceledException or ObjectDisposedException)
+            {
+                // The known members stay. If PD is unavailable, the application's own calls report that.
+            }
+
+            await Task.Delay(_followInterval, environment.Time, closing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Asks for the cluster's id and API mode.</summary>
+    /// <exception cref="ConnectionFailedException">
+    /// No endpoint answered before the call's deadline, or all endpoints refuse connections.
+    /// </exception>
+    public async Task<GetClusterIdentityResponse> ConnectAsync(Call call)
+    {
+        var problems = new List<string>();
+        var isTlsFailure = false;
+        for (var refusedRounds = 0; ;)
+        {
+            var refused = 0;
+            foreach (var endpoint in endpoints)
+            {
+                if (call.Remaining == TimeSpan.Zero)
+                    throw NoEndpointAnswered(problems, isTlsFailure);
+                var address = endpoint.ToString();
+                var answer = await TryAsync<GetClusterIdentityResponse>(
+                    call, address, new GetClusterIdentityRequest(), environment.Options.PdAttemptTimeout)
+                    .ConfigureAwait(false);
+                if (answer.Status == StatusCode.Unimplemented)
+                    answer = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
+                if (answer.Response is { Header.Error: null } identity)
+                {
+                    ClusterId = identity.Header.ClusterId;
+                    IsTikv = answer.Status is not null;
+                    // For TiKV's PD, the current endpoint is already set to the leader.
+                    if (answer.Status is null)
+                        _current = ListedAddressOf(identity.LeaderUrl) ?? address;
+                    return identity;
+                }
+
+                problems.Add(answer switch
+                {
+                    { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
+                    { WasCutOff: true } when environment.Options.Tls is not null =>
+                        $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the other one trusts, "
+                        + "and has neither expired?",
+                    // Typical for the port of the actor protocol, which nodes use among themselves.
+                    { WasCutOff: true } =>
+                        $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of the actor protocol, "
+                        + $"use the node's PD port (usually {Endpoint.DefaultPort})",
+                    _ => answer.Problem,
+                });
+                isTlsFailure |= answer.IsTlsFailure;
+                refused += answer.IsRefused ? 1 : 0;
+            }
+
+            refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
+            if (refusedRounds == MaxRefusedRounds)
+                throw NoEndpointAnswered(problems, isTlsFailure);
+            await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
+        }
+    }
+
+    /// <param name="build">Creates the request, without its header.</param>
+    /// <exception cref="ServerErrorException">PD refused.</exception>
+    public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse =>
+        (await AskAsync<TResponse>(call, build, rounds: int.MaxValue).ConfigureAwait(false))!;
+
+    /// <summary>Sends a change that PD makes at most once, even if the request is repeated.</summary>
+    /// <exception cref="UndeterminedException">An answer was lost, and no later answer confirms the change.</exception>
+    /// <inheritdoc cref="AskAsync{TResponse}(Call, Func{IPdRequest})"/>
+    public async Task<TResponse> ChangeAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse =>
+        (await AskAsync<TResponse>(call, build, rounds: int.MaxValue, isChange: true).ConfigureAwait(false))!;
+
+    /// <returns>The response. Null if none of the endpoints answers at the first attempt, or if PD does not serve yet.</returns>
+    /// <inheritdoc cref="AskAsync{TResponse}(Call, Func{IPdRequest})"/>
+    public Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse =>
+        AskAsync<TResponse>(call, build, rounds: 1);
+
+    private async Task<TResponse?> AskAsync<TResponse>(Call call, Func<IPdRequest> build, int rounds, bool isChange = false)
+        where TResponse : class, IPdResponse
+    {
+        for (var silent = 0; ;)
+        {
+            call.ThrowIfEnded();
+            var (address, askedAt) = (_current, environment.Time.GetTimestamp());
+            var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+            switch (answer.Response)
+            {
+                case null when answer.Status is StatusCode.FailedPrecondition:
+                    // The address may belong to another cluster by now, so the next call asks elsewhere.
+                    await ChooseNextEndpointAsync(call, address, isThere: false).ConfigureAwait(false);
+                    throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
+                case null when answer.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
+                    throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
+                case null:
+                    if (!answer.IsCutShort || !call.FailedOnTls)
+                        call.Failed(answer.IsTlsFailure ? Problem.Tls : Problem.NoPd, $"PD does not answer: {answer.Problem}");
+                    if (isChange)
+                        call.MarkUndeterminedUnlessRead();
+                    await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null).ConfigureAwait(false);
+                    silent++;
+                    if (silent / _addresses.Length >= rounds)
+                        return null;
+                    if (silent % _addresses.Length == 0)
+                        await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
+                    break;
+                case { Header.Error: null } response:
+                    if (endpoints.Count > 1 && environment.Time.GetElapsedTime(askedAt) > _nearAnswer)
+                        _ = FollowPdAsync(address);
+                    return response;
+                case { Header.Error.Type: ErrorType.NotBootstrapped } waiting:
+                    call.Failed(Problem.NotBootstrapped, waiting.Header.Error.Message);
+                    if (rounds == 1)
+                        return null;
+                    await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
+                    break;
+                case var failed:
+                    throw call.Refused($"PD answered {failed.Header.Error.Type}: {failed.Header.Error.Message}");
+            }
+        }
+    }
+
+    /// <summary>
+    /// Chooses the endpoint for the next request: PD's leader if the endpoint names another one, otherwise the next endpoint in the list.
+    /// </summary>
+    private async Task ChooseNextEndpointAsync(Call call, string asked, bool isThere)
+    {
+        var next = isThere ? await LeaderAsync(call, asked).ConfigureAwait(false) : null;
+        if (next is null || next == asked)
+        {
+            var addresses = _addresses;
+            next = addresses[(Array.IndexOf(addresses, asked) + 1) % addresses.Length];
+        }
+
+        Interlocked.CompareExchange(ref _current, next, asked);
+    }
+
+    /// <summary>
+    /// Changes to the endpoint on whose node PD runs by now. The old one would go on forwarding requests without an error.
+    /// </summary>
+    private async Task FollowPdAsync(string asked)
+    {
+        var (last, now) = (Volatile.Read(ref _followedAt), environment.Time.GetTimestamp());
+        if (environment.Time.GetElapsedTime(last, now) < _followInterval || Interlocked.CompareExchange(ref _followedAt, now, last) != last)
+            return;
+        var timeout = environment.Options.PdAttemptTimeout;
+        var call = new Call(new Operation("looking for PD"), CallKind.Read, timeout, environment, CancellationToken.None);
+        try
+        {
+            // This client may be unable to reach that node.
+            if (await FindAsync(asked).ConfigureAwait(false) is { } leader && leader != asked
+                && await FindAsync(leader).ConfigureAwait(false) == leader)
+                Interlocked.CompareExchange(ref _current, leader, asked);
+        }
+        catch (Exception e) when (e is TikvException or ObjectDisposedException)
+        {
+            // The present endpoint works, or the client has been closed.
+        }
+
+        async Task<string?> FindAsync(string address) => ListedAddressOf(
+            (await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), timeout).ConfigureAwait(false))
+                .Response?.LeaderUrl ?? "");
+    }
+
+    /// <returns>HOST:PORT of the leader; null if this PD does not know it.</returns>
+    private async Task<string?> LeaderAsync(Call call, string address)
+    {
+        var members = await TryAsync<GetMembersResponse>(
+            call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+        return AddressOfLeader(members.Response);
+    }
+
+    private static string? AddressOfLeader(GetMembersResponse? members) => AddressOf(members?.Leader?.ClientUrls.FirstOrDefault());
+
+    /// <returns>HOST:PORT of the URL if it is one of the client's endpoints, otherwise null.</returns>
+    private string? ListedAddressOf(string url) =>
+        AddressOf(url) is { } address && endpoints.Any(e => e.ToString() == address) ? address : null;
+
+    private static string? AddressOf(string? url) =>
+        url?.IndexOf("://", StringComparison.Ordinal) is >= 0 and var scheme ? url[(scheme + 3)..].TrimEnd('/') : null;
+
+    /// <summary>
+    /// Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the stores.
+    /// </summary>
+    private async Task<Answer<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
+    {
+        var members = await TryAsync<GetMembersResponse>(
+            call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+        if (members.Status == StatusCode.Unimplemented)
+            return new(
+                null, $"{address} is not a port of PD; if it is a store's, use the node's PD port (usually {Endpoint.DefaultPort})",
+                members.Status, IsRefused: true);
+        if (members.Response is not { Header.Error: null } response)
+            return new(null, members.Problem ?? $"{address}: {members.Response!.Header.Error.Message}", members.Status);
+        _current = AddressOfLeader(response) ?? address;
+        var identity = new GetClusterIdentityResponse
+        {
+            Header = response.Header,
+            ApiVersion = (APIVersion)(environment.Options.ApiVersion ?? TikvApiVersion.V1),
+            Bootstrapped = true,
+        };
+        return new(identity, null, StatusCode.Unimplemented);
+    }
+
+    private async Task<Answer<TResponse>> TryAsync<TResponse>(Call call, string address, IPdRequest request, TimeSpan timeout)
+        where TResponse : class, IPdResponse
+    {
+        request.Header = new RequestHeader { ClusterId = ClusterId };
+        using var attempt = call.StartAttempt(timeout);
+        try
+        {
+            var response = await transport.AskAsync(address, request, new Delivery(), attempt).ConfigureAwait(false);
+            return response is TResponse { Header: not null } expected ? new(expected, null)
+                : new(null, $"{address}: answered {request.Descriptor.Name} with {response.Descriptor.Name}: does it run another version?");
+        }
+        catch (OperationCanceledException) when (call.Cancellation.IsCancellationRequested)
+        {
+            throw call.Cancelled();
+        }
+        catch (OperationCanceledException)
+        {
+            return new(null, $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s", IsCutShort: attempt.Timeout < timeout);
+        }
+        catch (NodeUnreachableException e) when (e.Status == StatusCode.PermissionDenied)
+        {
+            throw call.Refused(e.Reason);
+        }
+        catch (NodeUnreachableException e)
+        {
+            return new(null, e.Message, e.Status, IsRefused: e.Status is null, WasCutOff: e is { Status: null, WasConnected: true })
+            {
+                IsTlsFailure = e.IsTlsFailure,
+            };
+        }
+    }
+
+    private ConnectionFailedException NoEndpointAnswered(List<string> problems, bool isTlsFailure) => new(
+        $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
+            + (isTlsFailure ? "" : ": is PD running there?"));
+
+    /// <param name="Status">The gRPC status with which the server refused the call.</param>
+    /// <param name="IsRefused">True if there is no connection.</param>
+    /// <param name="WasCutOff">True if the connection had been established before it was lost.</param>
+    /// <param name="IsCutShort">True if the attempt ended early, because the time of the whole call was over.</param>
+    private readonly record struct Answer<TResponse>(
+        TResponse? Response, string? Problem, StatusCode? Status = null, bool IsRefused = false, bool WasCutOff = false,
+        bool IsTlsFailure = false, bool IsCutShort = false)
+        where TResponse : class;
+}

@@ -1,0 +1,169 @@
+using TiKvActors.Client.Transport;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Cluster;
+
+/// <summary>
+/// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that asked before it was
+/// sent; later callers are served by the next request. So a timestamp is always greater than every timestamp that PD issued before the
+/// call. Thread-safe.
+/// </summary>
+internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
+{
+    private static readonly TimeSpan _maxReadingAge = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private List<Waiter> _waiting = [];
+    private bool _isAsking;
+    private volatile ClockReading? _latest;
+
+    /// <summary>
+    /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is not a timestamp that
+    /// PD has issued, so it is only good for computing ages. 0 before the first answer.
+    /// </summary>
+    public ulong Estimate => _latest is not { } latest ? 0
+        : (ulong)TimestampLayout.Compose(latest.Physical + (long)environment.Time.GetElapsedTime(latest.At).TotalMilliseconds, 0);
+
+    /// <summary>The highest timestamp that PD has given this client; 0 before the first answer.</summary>
+    public ulong Highest => _latest is { } latest ? (ulong)TimestampLayout.Compose(latest.Physical, latest.Logical) : 0;
+
+    /// <param name="count">1 to <see cref="TimestampLayout.LogicalCount"/>.</param>
+    /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
+    /// <exception cref="TikvException"/>
+    /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
+    public Task<ulong> GetAsync(int count, Call call)
+    {
+        var waiter = new Waiter(count, call, environment.Time.GetTimestamp(), callers);
+        bool isFirst;
+        lock (_lock)
+        {
+            _waiting.Add(waiter);
+            isFirst = !_isAsking;
+            _isAsking = true;
+        }
+
+        // Let the callers that were answered together with this one share its request. They then also commit together, in one log entry.
+        if (isFirst)
+            callers.AddSender(() => _ = ServeAsync());
+        return waiter.Task;
+    }
+
+    /// <summary>
+    /// Returns the timestamp of a moment that is <paramref name="age"/> ago. Doesn't wait for PD if it has answered since that moment,
+    /// and asks it now and then so that this stays true.
+    /// </summary>
+    public async ValueTask<ulong> GetPastAsync(TimeSpan age, Call call)
+    {
+        var (latest, past) = (_latest, (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0));
+        if (latest is null || environment.Time.GetElapsedTime(latest.At) is var since && since >= age)
+            return await GetAsync(1, call).ConfigureAwait(false) - past;
+        if ((since > age / 2 || since > _maxReadingAge) && !Volatile.Read(ref _isAsking))
+            _ = RefreshAsync(call);
+        return (ulong)TimestampLayout.Compose(latest.Physical + (long)since.TotalMilliseconds, 0) - past;
+    }
+
+    /// <summary>A failure is no error: once the last answer is too old, callers wait for PD themselves.</summary>
+    private async Task RefreshAsync(Call call) => await ((Task)GetAsync(1, call)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    /// <summary>Sends requests as long as callers are waiting. An exception is passed to the callers of the request that failed.</summary>
+    private async Task ServeAsync()
+    {
+        // Later requests have only the rest of their callers' time, perhaps none. So the first timeout explains an outage best.
+        Exception? outage = null;
+        while (TakeBatch() is { } batch)
+        {
+            try
+            {
+                await AskAsync(batch).ConfigureAwait(false);
+                outage = null;
+            }
+            catch (Exception e) when (e is DeadlineExceededException or ClusterNotReadyException)
+            {
+                GiveUp(batch, outage ??= e);
+            }
+            catch (Exception e)
+            {
+                foreach (var waiter in batch)
+                    waiter.Fail(e);
+            }
+        }
+    }
+
+    private List<Waiter>? TakeBatch()
+    {
+        lock (_lock)
+        {
+            var batch = _waiting;
+            if (batch.Count == 0)
+            {
+                _isAsking = false;
+                return null;
+            }
+
+            _waiting = [];
+            var total = 0L;
+            var taken = batch.TakeWhile(w => (total += w.Count) <= TimestampLayout.LogicalCount).Count();
+            if (taken < batch.Count)
+            {
+                _waiting.AddRange(batch[taken..]);
+                batch.RemoveRange(taken, _waiting.Count);
+            }
+
+            return batch;
+        }
+    }
+
+    private async Task AskAsync(List<Waiter> batch)
+    {
+        var call = new Call(new Operation("getting a timestamp"), CallKind.Read, Remaining(batch[0]), environment, CancellationToken.None);
+        var count = batch.Sum(w => w.Count);
+        var response = await pd.AskAsync<TsoResponse>(call, () => new TsoRequest { Count = (uint)count }).ConfigureAwait(false);
+        if (response.Timestamp is not { } highest || response.Count != count)
+            throw call.Refused($"PD returned {response.Count} timestamps instead of {count}: does it run another version?");
+        _latest = new ClockReading(highest.Physical, highest.Logical, environment.Time.GetTimestamp());
+        var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
+        foreach (var waiter in batch)
+        {
+            waiter.Succeed((ulong)next);
+            next += waiter.Count;
+        }
+    }
+
+    /// <summary>Fails the callers whose time is over, at least the first one. The others wait for the next request.</summary>
+    private void GiveUp(List<Waiter> batch, Exception why)
+    {
+        // The batch is in the order of arrival.
+        var over = Math.Max(1, batch.Count(w => Remaining(w) <= TimeSpan.Zero));
+        lock (_lock)
+            _waiting.InsertRange(0, batch[over..]);
+        for (var i = 0; i < over; i++)
+            batch[i].Fail(why);
+    }
+
+    private TimeSpan Remaining(Waiter waiter) => environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
+
+    private sealed record ClockReading(long Physical, long Logical, long At);
+
+    private sealed class Waiter : QueuedResult<ulong>
+    {
+        private readonly Call _call;
+        private readonly CancellationTokenRegistration _cancelled;
+
+        public Waiter(int count, Call call, long since, ICallerQueue callers)
+            : base(callers)
+        {
+            (Count, _call, WaitingSince) = (count, call, since);
+            _cancelled = call.Cancellation.UnsafeRegister(static self => ((Waiter)self!).OnCancelled(), this);
+        }
+
+        public int Count { get; }
+
+        public long WaitingSince { get; }
+
+        protected override void OnResuming() => _cancelled.Unregister();
+
+        private void OnCancelled() => Fail(_call.Cancelled());
+    }
+}

@@ -1,0 +1,137 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>
+/// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one <see cref="TakeAsync"/> may run at a time.
+/// <see cref="ReleaseAll"/> may be called meanwhile, on any thread.
+/// </summary>
+/// <remarks>
+/// Locks and releases travel on different connections, so either can overtake the other. Therefore a release is repeated after the last
+/// lock request has been answered, and a lock request is sent only after the last release has been answered.
+/// </remarks>
+internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
+{
+    private readonly CancellationTokenSource _end = new();
+
+    /// <summary>Guards the fields below.</summary>
+    private readonly Lock _gate = new();
+
+    /// <summary>The keys that may be locked, and whose release has not begun.</summary>
+    private readonly HashSet<ByteString> _requested = [];
+    private CancellationTokenRegistration _releaseOnClose;
+    private HeartBeat? _heartBeat;
+
+    /// <summary>Completes when no lock request for a key of <see cref="_requested"/> is in flight.</summary>
+    private Task _answered = Task.CompletedTask;
+
+    /// <summary>Completes when the locks of the last failed statement are free.</summary>
+    private Task _released = Task.CompletedTask;
+
+    /// <summary>Takes all of the locks, or none.</summary>
+    /// <param name="wanted">The keys to lock, without those that the transaction has locked already.</param>
+    /// <param name="wait">How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.</param>
+    /// <returns>The lock of each key, in the order of the keys.</returns>
+    /// <exception cref="OperationCanceledException">The token was cancelled, or all locks have been released.</exception>
+    public async Task<TakenLock[]> TakeAsync(
+        IReadOnlyList<WantedLock> wanted, ByteString primary, TimeSpan? wait, CancellationToken cancellation)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token);
+        var operation = new Operation("locking", Count: wanted.Count);
+        var call = cluster.Start(operation, CallKind.Lock, stop.Token, wait + cluster.Options.CallTimeout);
+        await call.WaitAsync(_released).ConfigureAwait(false);
+        var keys = wanted.Select(one => one.Key);
+        var answered = Request(keys, primary);
+        var locking = RunAsync();
+        try
+        {
+            await call.WaitAsync(locking).ConfigureAwait(false);
+            return await locking.ConfigureAwait(false);
+        }
+        catch
+        {
+            Release(keys);
+            throw;
+        }
+
+        async Task<TakenLock[]> RunAsync()
+        {
+            try
+            {
+                return await new LockStatement(cluster, call, startTs, primary, wanted, wait).RunAsync().ConfigureAwait(false);
+            }
+            finally
+            {
+                answered.SetResult();
+            }
+        }
+    }
+
+    /// <summary>Releases all locks in the background, and lets no call take another one.</summary>
+    public void ReleaseAll()
+    {
+        _end.Cancel();
+        Release(_requested);
+    }
+
+    /// <summary>Stops the heartbeats after a commit, which has taken care of the locks.</summary>
+    public void Forget()
+    {
+        lock (_gate)
+        {
+            _requested.Clear();
+            _releaseOnClose.Unregister();
+            _heartBeat?.Dispose();
+            _heartBeat = null;
+        }
+    }
+
+    /// <summary>Notes keys before they are sent to a store.</summary>
+    /// <returns>The source of <see cref="_answered"/>.</returns>
+    private TaskCompletionSource Request(IEnumerable<ByteString> keys, ByteString primary)
+    {
+        lock (_gate)
+        {
+            if (_requested.Count == 0 && !_end.IsCancellationRequested)
+                _releaseOnClose = cluster.Closing.Register(ReleaseAll);
+            _end.Token.ThrowIfCancellationRequested();
+            _heartBeat ??= new HeartBeat(cluster, primary, startTs);
+            _requested.UnionWith(keys);
+            var answered = new TaskCompletionSource();
+            _answered = answered.Task;
+            return answered;
+        }
+    }
+
+    private void Release(IEnumerable<ByteString> keys)
+    {
+        lock (_gate)
+        {
+            var items = ShareItem.Of(keys.Where(_requested.Contains));
+            _requested.ExceptWith(items.Select(item => item.RequestKey));
+            if (_requested.Count == 0)
+                Forget();
+            if (items.Count > 0)
+                cluster.Background.Run(() => _released = ReleaseAsync(items, _answered));
+            _answered = Task.CompletedTask;
+        }
+    }
+
+    private async Task ReleaseAsync(IReadOnlyList<ShareItem> items, Task answered)
+    {
+        if (!answered.IsCompleted)
+        {
+            // This frees the locks that are taken already, and ends the requests that wait at a store.
+            await SendReleaseAsync(items).ConfigureAwait(false);
+            await answered.ConfigureAwait(false);
+        }
+
+        await SendReleaseAsync(items).ConfigureAwait(false);
+    }
+
+    private Task SendReleaseAsync(IReadOnlyList<ShareItem> items) => cluster.SendAllAsync(
+        cluster.Start(new Operation("release of locks"), CallKind.Read, CancellationToken.None), items,
+        share => new PessimisticRollbackRequest { StartVersion = startTs, ForUpdateTs = ulong.MaxValue, Keys = { share } });
+}

@@ -1,0 +1,206 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>A key that a transaction writes or locks, and what it is going to do with the key.</summary>
+internal sealed class BufferedKey(ByteString requestKey)
+{
+    public ByteString RequestKey { get; } = requestKey;
+
+    /// <summary>The operation: Put, Insert, Del or CheckNotExists; Lock for a key that is locked and not written.</summary>
+    public Op Op { get; set; } = Op.Lock;
+
+    public ByteString Value { get; set; } = ByteString.Empty;
+
+    /// <summary>True if the transaction has locked the key. The key then stays in the buffer even if its writes are undone.</summary>
+    public bool IsLocked { get; set; }
+
+    /// <summary>The key's lock at its store; null in an optimistic transaction.</summary>
+    public TakenLock? Taken { get; set; }
+
+    public bool IsWritten => Op != Op.Lock;
+
+    /// <summary>The index of the key's last record in the buffer's undo log; negative if there is none.</summary>
+    public int UndoIndex { get; set; } = -1;
+
+    /// <summary>True if the transaction can read the key without asking a store.</summary>
+    public bool IsKnown => IsWritten || Taken is not null;
+
+    /// <summary>The value that the transaction reads if <see cref="IsKnown"/>; null if the key is absent.</summary>
+    public ByteString? KnownValue => Op switch
+    {
+        Op.Put or Op.Insert => Value,
+        Op.Lock => Taken?.Value,
+        _ => null,
+    };
+
+    /// <summary>
+    /// Returns the mutation for the prewrite. A check becomes a lock with an assertion. Without a lock, another transaction could write the
+    /// key between the check and the commit.
+    /// </summary>
+    public Mutation ToMutation() => Op == Op.CheckNotExists
+        ? new Mutation { Op = Op.Lock, Key = RequestKey, Assertion = Assertion.NotExist }
+        : new Mutation { Op = Op, Key = RequestKey, Value = Value };
+}
+
+/// <summary>A key as its transaction has seen it at one moment.</summary>
+/// <param name="Value">Null if the key is absent.</param>
+internal readonly record struct OwnValue(ByteString RequestKey, ByteString? Value);
+
+/// <summary>The keys that a transaction writes or locks, in key order. One caller at a time.</summary>
+internal sealed class WriteBuffer(TikvClientOptions settings)
+{
+    private static readonly Comparer<BufferedKey> KeyOrder =
+        Comparer<BufferedKey>.Create((a, b) => ByteStringOrder.Instance.Compare(a.RequestKey, b.RequestKey));
+
+    private readonly SortedSet<BufferedKey> _keys = new(KeyOrder);
+    private long _bytes;
+
+    /// <summary>The earlier states of changed keys, at most one per key and savepoint.</summary>
+    private readonly List<UndoRecord> _undoLog = [];
+
+    /// <summary>The valid savepoints, each with the length that the undo log had then.</summary>
+    private readonly List<(Savepoint Savepoint, int Mark)> _savepoints = [];
+
+    private readonly record struct UndoRecord(BufferedKey Key, bool IsNew, Op Op, ByteString Value, int PreviousUndoIndex);
+
+    public IReadOnlyCollection<BufferedKey> Keys => _keys;
+
+    /// <summary>
+    /// The key whose record decides about the whole transaction: the first one that was added. It remains the same even if that write is
+    /// undone, because the application may already know it. Null: no key was added.
+    /// </summary>
+    public ByteString? Primary { get; private set; }
+
+    public BufferedKey? Find(ByteString requestKey) => _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
+
+    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
+    public void Put(ByteString requestKey, ByteString value)
+    {
+        var own = AddForChange(requestKey, value.Length);
+        own.Op = own.Op is Op.Insert or Op.CheckNotExists ? Op.Insert : Op.Put;
+        own.Value = value;
+    }
+
+    /// <summary>Writes a key that must not exist. If the transaction does not know whether the key exists, the commit checks it.</summary>
+    /// <returns>False if the transaction knows that the key exists.</returns>
+    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
+    public bool TryInsert(ByteString requestKey, ByteString value)
+    {
+        var known = Find(requestKey);
+        if (known?.KnownValue is not null)
+            return false;
+        var isKnown = known is { IsKnown: true };
+        var own = AddForChange(requestKey, value.Length);
+        own.Op = isKnown && own.Op != Op.CheckNotExists ? Op.Put : Op.Insert;
+        own.Value = value;
+        return true;
+    }
+
+    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
+    public void Delete(ByteString requestKey)
+    {
+        var own = AddForChange(requestKey, 0);
+        own.Op = own.Op is Op.Insert or Op.CheckNotExists ? Op.CheckNotExists : Op.Del;
+        own.Value = ByteString.Empty;
+    }
+
+    /// <summary>Marks a key from <see cref="FindUnlocked"/> as locked. The commit makes sure that it has not changed.</summary>
+    /// <param name="taken">Null in an optimistic transaction.</param>
+    public void Lock(ByteString requestKey, TakenLock? taken)
+    {
+        var own = Find(requestKey) ?? AddForChange(requestKey, 0);
+        own.IsLocked = true;
+        own.Taken = taken;
+    }
+
+    /// <summary>Returns those of the keys that are not locked yet, each once.</summary>
+    /// <exception cref="TxnTooLargeException">The transaction would be too large with these keys.</exception>
+    public List<ByteString> FindUnlocked(IEnumerable<ByteString> requestKeys)
+    {
+        var unlocked = requestKeys.Distinct().Where(key => Find(key) is not { IsLocked: true }).ToList();
+        var added = unlocked.FindAll(key => Find(key) is null);
+        CheckLimits(_keys.Count + added.Count, _bytes + added.Sum(key => (long)key.Length));
+        return unlocked;
+    }
+
+    /// <param name="end">The exclusive end of the range; empty means no limit.</param>
+    /// <returns>The keys in the range whose values the transaction knows without asking a store, in key order.</returns>
+    public List<OwnValue> Range(ByteString start, ByteString end)
+    {
+        if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)
+            return [];
+        return [.. _keys.GetViewBetween(new BufferedKey(start), last)
+            .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
+            .Where(own => own.IsKnown)
+            .Select(own => new OwnValue(own.RequestKey, own.KnownValue))];
+    }
+
+    public Savepoint SetSavepoint()
+    {
+        var savepoint = new Savepoint();
+        _savepoints.Add((savepoint, _undoLog.Count));
+        return savepoint;
+    }
+
+    /// <inheritdoc cref="ITransaction.RollBackTo"/>
+    public void RollBackTo(Savepoint savepoint)
+    {
+        var index = _savepoints.FindLastIndex(own => own.Savepoint == savepoint);
+        if (index < 0)
+            throw new ArgumentException(
+                "the savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint",
+                nameof(savepoint));
+        _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
+        var mark = _savepoints[index].Mark;
+        for (var i = _undoLog.Count - 1; i >= mark; i--)
+        {
+            var (own, isNew, op, value, previousUndoIndex) = _undoLog[i];
+            _bytes += value.Length - own.Value.Length;
+            (own.Op, own.Value, own.UndoIndex) = (op, value, previousUndoIndex);
+            if (!isNew || own.IsLocked || own.RequestKey == Primary)
+                continue;
+            _keys.Remove(own);
+            _bytes -= own.RequestKey.Length;
+        }
+
+        _undoLog.RemoveRange(mark, _undoLog.Count - mark);
+    }
+
+    /// <summary>Removes all keys. <see cref="Primary"/> remains.</summary>
+    public void Clear()
+    {
+        _keys.Clear();
+        _undoLog.Clear();
+    }
+
+    private BufferedKey AddForChange(ByteString requestKey, int valueBytes)
+    {
+        var own = Find(requestKey);
+        var changed = own ?? new BufferedKey(requestKey);
+        var bytes = _bytes + Size(changed, valueBytes) - (own is null ? 0 : Size(own, own.Value.Length));
+        CheckLimits(_keys.Count + (own is null ? 1 : 0), bytes);
+        _bytes = bytes;
+        if (_savepoints.Count > 0 && changed.UndoIndex < _savepoints[^1].Mark)
+        {
+            _undoLog.Add(new UndoRecord(changed, own is null, changed.Op, changed.Value, changed.UndoIndex));
+            changed.UndoIndex = _undoLog.Count - 1;
+        }
+
+        _keys.Add(changed);
+        Primary ??= requestKey;
+        return changed;
+    }
+
+    private void CheckLimits(int count, long bytes)
+    {
+        if (count > settings.MaxTransactionKeys || bytes > settings.MaxTransactionBytes)
+            throw new TxnTooLargeException(
+                $"the transaction would have {count} keys and {bytes} bytes; the limits are {settings.MaxTransactionKeys} keys and "
+                    + $"{settings.MaxTransactionBytes} bytes: split it into several transactions");
+    }
+
+    private static long Size(BufferedKey own, int valueBytes) => own.RequestKey.Length + valueBytes;
+}

@@ -1,0 +1,35 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transport;
+
+/// <summary>Sends requests to nodes and returns their answers. Thread-safe.</summary>
+internal interface ITransport : IStoreTransport, IAsyncDisposable
+{
+    /// <summary>The queue through which answered callers resume.</summary>
+    ICallerQueue Callers { get; }
+
+    /// <summary>The streams of watches.</summary>
+    FeedConnections Feeds { get; }
+
+    /// <summary>Whether the client must keep track of PD's members, because it may outlive all of its endpoints.</summary>
+    bool DiscoversPd => false;
+
+    /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>
+    /// <param name="address">HOST:PORT of a node's PD port.</param>
+    /// <param name="delivery">Shows, after an exception, whether the node may have received the request.</param>
+    /// <exception cref="NodeUnreachableException">The connection failed or broke, or the node refuses the call.</exception>
+    /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
+    Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt);
+}
+
+/// <summary>A node could not be reached, or did not accept a request.</summary>
+internal sealed class NodeUnreachableException(string address, string reason, bool isBusy = false)
+    : StoreUnreachableException(address, reason, isBusy)
+{
+    /// <summary>The gRPC status that the server returned; null if there is no connection, or if it broke.</summary>
+    public Grpc.Core.StatusCode? Status { get; init; }
+
+    /// <summary>True if the last attempt to connect succeeded, even if the connection was lost afterwards.</summary>
+    public bool WasConnected { get; init; }
+}

@@ -1,0 +1,109 @@
+using System.Net;
+using Akka.Configuration;
+using TiKvActors.Actors;
+using TiKvActors.Actors.Journal;
+using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Protocol;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Hosting.Grpc;
+
+/// <summary>The settings under <c>tikv.grpc</c>; reference.conf explains each.</summary>
+/// <param name="Common">The settings that all ports share.</param>
+internal sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, int StatusPort, uint MaxResponseBytes, GrpcSettings Common)
+{
+    private const string Tcp = "akka.remote.dot-netty.tcp";
+
+    /// <summary>The shortest time that can be set: Kestrel's clock has a resolution of one second.</summary>
+    private static readonly TimeSpan _minTime = TimeSpan.FromSeconds(1);
+
+    /// <summary>Leaves PD several chances to confirm the grants.</summary>
+    private static readonly TimeSpan _minStaleness = TimeSpan.FromSeconds(10);
+
+    public static Config Reference { get; } =
+        ConfigurationFactory.FromResource("TiKvActors.Hosting.Grpc.reference.conf", typeof(GrpcNodeSettings).Assembly);
+
+    public string PdAddress => NetworkAddress.Join(Common.Host, PdPort);
+
+    public string StoreAddress => NetworkAddress.Join(Common.Host, StorePort);
+
+    /// <summary>The addresses at which clients reach the ports.</summary>
+    public ClientAddresses Advertised => new(
+        NetworkAddress.Join(AdvertisedHost, AdvertisedPdPort ?? PdPort),
+        NetworkAddress.Join(AdvertisedHost, AdvertisedStorePort ?? StorePort),
+        NetworkAddress.Join(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
+
+    /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
+    public TimeSpan MaxGrantStaleness { get; private init; }
+
+    private string AdvertisedHost { get; init; } = "";
+
+    private int? AdvertisedPdPort { get; init; }
+
+    private int? AdvertisedStorePort { get; init; }
+
+    private int? AdvertisedStatusPort { get; init; }
+
+    /// <param name="system">The configuration of an actor system; what it does not set comes from reference.conf.</param>
+    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
+    public static GrpcNodeSettings From(Config system)
+    {
+        var config = system.WithFallback(Reference).GetConfig("tikv.grpc");
+        // Read the host names as Akka.Remote does.
+        var actorHost = system.GetString($"{Tcp}.hostname", "") is { Length: > 0 } name ? name : IPAddress.Any.ToString();
+        var publicHost = system.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } publicName ? publicName : actorHost;
+        var host = config.GetString("host");
+        var receiving = config.IsAuto("max-receiving-size")
+            ? ResourceBudget.From(system).ReceivingBytes
+            : Positive("max-receiving-size", config.ReadByteSize("max-receiving-size") ?? 0);
+        var staleness = system.WithFallback(Reference).ReadTimeSpan("tikv.access.max-staleness");
+        if (staleness < _minStaleness)
+            throw new ConfigurationException("tikv.access.max-staleness must be a time of at least 10s");
+        return new GrpcNodeSettings(
+            config.ReadBoolean("enabled"),
+            config.ReadInt("pd-port"),
+            config.ReadInt("port"),
+            config.ReadInt("status-port"),
+            (uint)Bytes("max-response-size"),
+            new GrpcSettings(host.Length > 0 ? host : actorHost, 0)
+            {
+                MaxReceiveBytes = (int)Math.Min(Bytes("max-receive-size"), receiving),
+                ReceiveMemory = new MemoryQuota(receiving),
+                MaxStreamsPerConnection = (int)Positive("max-streams-per-connection", config.ReadInt("max-streams-per-connection")),
+                CompressesResponses = config.ReadBoolean("compress-responses"),
+                KeepAliveTime = Time("keep-alive-time"),
+                KeepAliveTimeout = Time("keep-alive-timeout"),
+                IdleTimeout = Time("idle-timeout"),
+                Tls = TlsSettings.From(system),
+                Browsers = BrowserGuard.Of(system),
+            })
+        {
+            AdvertisedHost = config.GetString("advertised-host") is { Length: > 0 } advertised ? advertised
+                : host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) ? publicHost : host,
+            MaxGrantStaleness = staleness,
+            AdvertisedPdPort = Port("advertised-pd-port"),
+            AdvertisedStorePort = Port("advertised-port"),
+            AdvertisedStatusPort = Port("advertised-status-port"),
+        };
+
+        int Bytes(string key) => (int)Math.Min(Positive(key, config.ReadByteSize(key) ?? 0), int.MaxValue);
+
+        long Positive(string key, long value) => value > 0 ? value : throw NotAllowed(key, "positive");
+
+        int? Port(string key) => config.ReadInt(key) switch
+        {
+            0 => null,
+            > 0 and <= IPEndPoint.MaxPort and var port => port,
+            _ => throw NotAllowed(key, "a port, or 0"),
+        };
+
+        TimeSpan Time(string key) => config.ReadTimeSpan(key) is var time && time == Timeout.InfiniteTimeSpan
+            ? TimeSpan.MaxValue : time >= _minTime ? time : throw NotAllowed(key, "at least 1s");
+
+        ConfigurationException NotAllowed(string key, string range) =>
+            new($"tikv.grpc.{key} = {config.GetString(key)} is not allowed, it must be {range}");
+    }
+
+    public GrpcNodeSettings Shifted(int by) =>
+        this with { PdPort = PdPort + by, StorePort = StorePort + by, StatusPort = StatusPort + by };
+}

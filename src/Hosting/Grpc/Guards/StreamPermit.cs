@@ -1,0 +1,65 @@
+using Grpc.Core;
+using TiKvActors.Regions.Access;
+
+namespace TiKvActors.Hosting.Grpc.Guards;
+
+/// <summary>The grants on which an open stream relies. The stream ends when its caller loses one of them. Thread-safe.</summary>
+internal sealed class StreamPermit(NodeAccess access, Caller caller, string method) : IDisposable
+{
+    private readonly HashSet<Need> _needs = [];
+    private readonly CancellationTokenSource _revoked = new();
+
+    /// <summary>Cancelled when the stream must end.</summary>
+    public CancellationToken Revoked => _revoked.Token;
+
+    /// <summary>Why the stream must end; null while it may go on.</summary>
+    public RpcException? Failure { get; private set; }
+
+    /// <summary>Returns the permit of a stream; null if its server checks no access.</summary>
+    public static StreamPermit? Of(ServerCallContext call) =>
+        call.UserState.TryGetValue(typeof(StreamPermit), out var permit) ? (StreamPermit)permit : null;
+
+    /// <summary>Checks a further need, and remembers it if the caller has it.</summary>
+    /// <returns>The error for the caller; null if it has the grant.</returns>
+    public string? Require(Func<AccessRules, Need> needOf)
+    {
+        // The lock keeps a change of the rules from being checked between the decision and its record.
+        lock (_needs)
+        {
+            var rules = access.Rules;
+            var need = needOf(rules);
+            if (access.WhyDenied(rules, caller, need, method) is { } denial)
+                return denial;
+            _needs.Add(need);
+            return null;
+        }
+    }
+
+    /// <inheritdoc cref="NodeAccess.PaceAsync"/>
+    public ValueTask PaceAsync(object request, CancellationToken cancellation) => access.PaceAsync(caller, request, cancellation);
+
+    /// <summary>Checks all needs again, after a change of the rules.</summary>
+    public void Review()
+    {
+        lock (_needs)
+        {
+            var denials = _needs.Select(need => access.WhyDenied(access.Rules, caller, need, method)).OfType<string>();
+            if (Failure is null && denials.FirstOrDefault() is { } denial)
+                End(CallGuard.Denied(denial));
+        }
+    }
+
+    public void EndIfOfUser(Status status)
+    {
+        if (caller.Kind == CallerKind.User)
+            End(new RpcException(status));
+    }
+
+    public void Dispose() => access.Forget(this);
+
+    private void End(RpcException failure)
+    {
+        Failure ??= failure;
+        _ = _revoked.CancelAsync();
+    }
+}

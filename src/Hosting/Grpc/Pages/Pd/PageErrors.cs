@@ -1,0 +1,14 @@
+using Grpc.Core;
+using TiKvActors.Hosting.Grpc.Services;
+
+namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+
+/// <summary>Creates the exceptions with which a page refuses a request.</summary>
+internal static class PageErrors
+{
+    /// <summary>Returns the exception for status 400.</summary>
+    public static RpcException Invalid(string why) => RpcErrors.Of(StatusCode.InvalidArgument, why);
+
+    /// <summary>Returns the exception for status 404.</summary>
+    public static RpcException NotFound(string why) => RpcErrors.Of(StatusCode.NotFound, why);
+}

@@ -1,0 +1,199 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
+using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+
+/// <summary>The pages that show regions.</summary>
+internal static class RegionPages
+{
+    /// <summary>The number of regions in a list that can have a limit, if the request has none.</summary>
+    private const int DefaultLimit = 16;
+
+    /// <summary>PD's names of the lists of regions with a problem.</summary>
+    private static readonly Dictionary<string, RegionProblem> _checks = new(StringComparer.Ordinal)
+    {
+        ["miss-peer"] = RegionProblem.MissingPeer,
+        ["extra-peer"] = RegionProblem.ExtraPeer,
+        ["down-peer"] = RegionProblem.DownPeer,
+        ["pending-peer"] = RegionProblem.PendingPeer,
+        ["learner-peer"] = RegionProblem.LearnerPeer,
+        ["offline-peer"] = RegionProblem.RemovingPeer,
+        ["empty-region"] = RegionProblem.EmptyRegion,
+    };
+
+    public static void Map(PdPages pages)
+    {
+        pages.Get("v1/region/id/{id}", page => OneAsync(page, new GetRegionByIDRequest { RegionId = page.Id }));
+        pages.Get("v1/region/key/{*key}", page =>
+            OneAsync(page, new GetRegionRequest { RegionKey = PageKeys.InFormat(page, page.PathAfter("/region/key/")) }));
+        pages.Get("v1/regions", async page => Describe(await ScanAsync(page, new ListRegionsRequest())));
+        pages.Get("v1/regions/key", InRangeAsync);
+        pages.Get("v1/regions/keyspace/id/{id}", InKeyspaceAsync);
+        pages.Get("v1/regions/store/{id}", OnStoreAsync);
+        pages.Get("v1/regions/sibling/{id}", SiblingsAsync);
+        pages.Get("v1/regions/range-holes", HolesAsync);
+        pages.Get("v1/stats/region", StatisticsAsync);
+        pages.Get("v1/regions/check/{name}", async page => _checks.TryGetValue(page.Route("name"), out var problem)
+            ? Describe(await ScanAsync(page, new ListRegionsRequest { Problem = problem }))
+            : throw Invalid($"unknown check {page.Route("name")}: use one of {string.Join(", ", _checks.Keys)}"));
+        pages.Get("v1/regions/size", page => TopAsync(page, RegionOrder.BySize));
+        pages.Get("v1/regions/keys", page => TopAsync(page, RegionOrder.ByKeys));
+        pages.Get("v1/regions/writeflow", page => TopAsync(page, RegionOrder.ByWrites));
+        pages.Get("v1/regions/readflow", page => TopAsync(page, RegionOrder.ByReads));
+        pages.Get("v1/regions/writequery", page => TopAsync(page, r => r.Statistics.WriteRequests));
+        pages.Get("v1/regions/readquery", page => TopAsync(page, r => r.Statistics.ReadRequests));
+        pages.Get("v1/regions/confver", page => TopAsync(page, r => r.Region.RegionEpoch.ConfVer));
+        pages.Get("v1/regions/version", page => TopAsync(page, r => r.Region.RegionEpoch.Version));
+    }
+
+    /// <summary>Returns the region with this id, or ends the request with status 404.</summary>
+    public static async Task<Region> FindAsync(PageRequest page, ulong id) =>
+        (await page.AskAsync<GetRegionResponse>(new GetRegionByIDRequest { RegionId = id })).Region
+        ?? throw NotFound($"region {id} not found");
+
+    /// <summary>Returns a region, or null if there is none.</summary>
+    private static async Task<object?> OneAsync(PageRequest page, IPdRequest request)
+    {
+        if (await page.AskAsync<GetRegionResponse>(request) is not { Region: { } region } found)
+            return null;
+        var listed = await ScanAsync(page, new ListRegionsRequest { StartKey = region.StartKey }, limit: 1);
+        // The region may have been split or merged between the two questions.
+        return Describe(listed.Find(r => r.Region.Equals(region)) ?? new RegionStatus { Region = region, Leader = found.Leader });
+    }
+
+    private static async Task<object?> InRangeAsync(PageRequest page)
+    {
+        var (start, end) = (PageKeys.InFormat(page, page.QueryBytes("key")), PageKeys.InFormat(page, page.QueryBytes("end_key")));
+        return !end.IsEmpty && KeyRanges.Compare(start, end) > 0
+            ? throw Invalid("end_key must not come before key")
+            : Describe(await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end }, Limit(page)));
+    }
+
+    /// <summary>Adds up the regions of a range. TiDB estimates the size of a table by this.</summary>
+    private static async Task<object?> StatisticsAsync(PageRequest page)
+    {
+        var (start, end) = (page.QueryBytes("start_key") ?? ByteString.Empty, page.QueryBytes("end_key") ?? ByteString.Empty);
+        var regions = await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end });
+        if (page.QueryFlag("count"))
+            return new { regions.Count };
+        return new
+        {
+            regions.Count,
+            EmptyCount = regions.Count(r => r.Statistics.ApproximateKeys == 0),
+            StorageSize = regions.Sum(r => (long)r.Statistics.ApproximateSize) >> 20,
+            StorageKeys = regions.Sum(r => (long)r.Statistics.ApproximateKeys),
+            StoreLeaderCount = regions.Select(r => r.Leader).OfType<Peer>().CountBy(peer => peer.StoreId).ToDictionary(),
+            StorePeerCount = regions.SelectMany(r => r.Region.Peers).CountBy(peer => peer.StoreId).ToDictionary(),
+        };
+    }
+
+    private static async Task<object?> InKeyspaceAsync(PageRequest page)
+    {
+        var id = new KeyspaceId((await KeyspacePages.FindByIdAsync(page)).Id);
+        var (found, limit) = (new List<RegionStatus>(), Limit(page));
+        foreach (var keys in new KeySpace[] { new RawKeySpace(APIVersion.V2, id), new TxnKeySpace(APIVersion.V2, id) })
+        {
+            var (start, end) = (keys.ToRegionKey(keys.ToRequestStart([])), keys.ToRegionKey(keys.ToRequestEnd([])));
+            found.AddRange(await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end }, limit));
+        }
+
+        return Describe([.. found.DistinctBy(r => r.Region.Id).Take(limit)]);
+    }
+
+    private static async Task<object?> OnStoreAsync(PageRequest page)
+    {
+        Func<RegionStatus, Peer, bool> isWanted = page.Query("type") switch
+        {
+            null or "all" => (_, _) => true,
+            "leader" => (region, peer) => peer.Id == region.Leader?.Id,
+            "follower" => (region, peer) => peer.Id != region.Leader?.Id && peer.Role != PeerRole.Learner,
+            "learner" => (_, peer) => peer.Role == PeerRole.Learner,
+            "pending" => (region, peer) => region.PendingPeerIds.Contains(peer.Id),
+            _ => throw Invalid("type must be all, leader, follower, learner or pending"),
+        };
+        var id = (await StorePages.FindAsync(page)).Store.Id;
+        var regions = await ScanAsync(page, new ListRegionsRequest { StoreId = id });
+        return Describe(regions.FindAll(r => r.Region.Peers.Any(p => p.StoreId == id && isWanted(r, p))));
+    }
+
+    private static async Task<object?> SiblingsAsync(PageRequest page)
+    {
+        var region = await FindAsync(page, page.Id);
+        var left = (await page.AskAsync<GetRegionResponse>(new GetPrevRegionRequest { RegionKey = region.StartKey })).Region;
+        var around = await ScanAsync(page, new ListRegionsRequest { StartKey = (left ?? region).StartKey }, limit: 3);
+        return Describe(around.FindAll(r => Touch(r.Region, region) || Touch(region, r.Region)));
+
+        static bool Touch(Region first, Region second) => !first.EndKey.IsEmpty && first.EndKey.Equals(second.StartKey);
+    }
+
+    /// <summary>Returns the ranges of which no region has reported.</summary>
+    private static async Task<object?> HolesAsync(PageRequest page)
+    {
+        var regions = (await ScanAsync(page, new ListRegionsRequest())).ConvertAll(r => r.Region);
+        var (ends, starts) = (regions.Select(r => r.EndKey), regions.Select(r => r.StartKey));
+        return ends.Prepend(ByteString.Empty).Zip(starts.Append(ByteString.Empty))
+            .Where(gap => KeyRanges.Compare(gap.First, gap.Second) < 0 || (gap.Second.IsEmpty && !gap.First.IsEmpty))
+            .Select(gap => new[] { Convert.ToHexString(gap.First.Span), Convert.ToHexString(gap.Second.Span) });
+    }
+
+    private static async Task<object?> TopAsync(PageRequest page, RegionOrder order) => Describe(
+        [.. (await page.AskAsync<ListRegionsResponse>(new ListRegionsRequest { Order = order, Limit = (uint)Limit(page) })).Regions]);
+
+    /// <summary>Sorts by an order that PD itself doesn't have.</summary>
+    private static async Task<object?> TopAsync(PageRequest page, Func<RegionStatus, ulong> order) =>
+        Describe([.. (await ScanAsync(page, new ListRegionsRequest())).OrderByDescending(order).Take(Limit(page))]);
+
+    /// <summary>Returns the parameter <c>limit</c>. In PD's Go client, -1 means all regions.</summary>
+    private static int Limit(PageRequest page) =>
+        page.Query("limit") is "0" or "-1" ? int.MaxValue : (int)Math.Min(page.QueryNumber("limit") ?? DefaultLimit, int.MaxValue);
+
+    /// <summary>Returns regions in the order of their keys, even if they are more than one answer of PD can have.</summary>
+    private static async Task<List<RegionStatus>> ScanAsync(PageRequest page, ListRegionsRequest request, int limit = int.MaxValue)
+    {
+        var (found, start) = (new List<RegionStatus>(), request.StartKey);
+        while (true)
+        {
+            var answer = await page.AskAsync<ListRegionsResponse>(
+                new ListRegionsRequest(request) { StartKey = start, Limit = (uint)(limit - found.Count) });
+            found.AddRange(answer.Regions);
+            if (!answer.HasMore || found.Count >= limit || answer.Regions is not [.., { Region.EndKey: { IsEmpty: false } next }])
+                return found;
+            start = next;
+        }
+    }
+
+    // ---- JSON
+
+    private static object Describe(List<RegionStatus> regions) => new { regions.Count, Regions = regions.Select(Describe) };
+
+    private static object Describe(RegionStatus status)
+    {
+        var (region, statistics) = (status.Region, status.Statistics);
+        return new
+        {
+            region.Id,
+            StartKey = Convert.ToHexString(region.StartKey.Span),
+            EndKey = Convert.ToHexString(region.EndKey.Span),
+            Epoch = new { region.RegionEpoch.ConfVer, region.RegionEpoch.Version },
+            Peers = region.Peers.Select(Describe),
+            Leader = status.Leader is null ? null : Describe(status.Leader),
+            PendingPeers =
+                status.PendingPeerIds.Count == 0 ? null : region.Peers.Where(p => status.PendingPeerIds.Contains(p.Id)).Select(Describe),
+            statistics?.WrittenBytes,
+            statistics?.ReadBytes,
+            statistics?.WrittenKeys,
+            statistics?.ReadKeys,
+            // PD counts in MiB.
+            ApproximateSize = statistics?.ApproximateSize >> 20,
+            statistics?.ApproximateKeys,
+        };
+    }
+
+    private static object Describe(Peer peer) => new { peer.Id, peer.StoreId, Role = (int)peer.Role, RoleName = peer.Role.ToString() };
+}

@@ -1,0 +1,116 @@
+using TiKvActors.Protocol;
+using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+
+namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+
+/// <summary>The pages that show and change schedulers.</summary>
+internal static class SchedulerPages
+{
+    /// <summary>The end of a scheduler's name in PD's tools; PD itself names it without.</summary>
+    private const string Suffix = "-scheduler";
+
+    public static void Map(PdPages pages)
+    {
+        pages.Get("v1/schedulers", NamesAsync);
+        pages.Get("v1/schedulers/diagnostic/{name}", DiagnoseAsync);
+        pages.Post("v1/schedulers", page => AddAsync(page, page.Body["name"].Text()));
+        pages.Post("v1/schedulers/{name}", page =>
+        {
+            var seconds = Math.Min(page.Body["delay"].Number(), uint.MaxValue);
+            return ChangeAsync(page, page.Route("name"), seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause, seconds * 1000);
+        });
+        pages.Delete("v1/schedulers/{name}", page => ChangeAsync(page, page.Route("name"), SchedulerChange.Remove));
+
+        // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths show and change.
+        pages.Get("v1/scheduler-config/{name}/list", SettingsAsync);
+        pages.Post("v1/scheduler-config/{name}/config", AddStoreAsync);
+        pages.Delete(
+            "v1/scheduler-config/{name}/delete/{id}", page => ChangeAsync(page, $"{page.Route("name")}-{page.Id}", SchedulerChange.Remove));
+    }
+
+    private static async Task<object?> NamesAsync(PageRequest page)
+    {
+        var status = page.Query("status");
+        return status is null or "paused"
+            ? (await ListAsync(page)).Where(s => status is null || s.PausedMillis > 0).Select(FullName)
+            : throw Invalid("the only status of a scheduler is paused");
+    }
+
+    private static async Task<object?> DiagnoseAsync(PageRequest page)
+    {
+        var scheduler = (await FindAsync(page, page.Route("name")))[0];
+        return new
+        {
+            Name = FullName(scheduler),
+            Status = scheduler.PausedMillis > 0 ? "paused" : scheduler.RunningOperators > 0 ? "scheduling" : "normal",
+            Summary = scheduler.Finding,
+            Timestamp = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds(),
+        };
+    }
+
+    private static async Task<object?> SettingsAsync(PageRequest page)
+    {
+        var stores = (await FindAsync(page, page.Route("name"))).Select(s => s.Scheduler.StoreId).Where(id => id != 0).ToList();
+        var allKeys = new[] { new Dictionary<string, string> { ["start-key"] = "", ["end-key"] = "" } };
+        var settings = new Dictionary<string, object>();
+        if (stores.Count > 0)
+            settings["store-id-ranges"] = stores.ToDictionary(id => id, _ => allKeys);
+        return settings;
+    }
+
+    private static Task<object?> AddStoreAsync(PageRequest page) =>
+        page.Body["store_id"].IsMissing ? throw Invalid("the only setting of a scheduler is store_id")
+        : page.Body["name"].Text() is { Length: > 0 } name && name != page.Route("name")
+            ? throw Invalid("the path and the body name different schedulers")
+        : AddAsync(page, page.Route("name"));
+
+    private static async Task<object?> AddAsync(PageRequest page, string name)
+    {
+        var body = page.Body;
+        var scheduler = new Scheduler
+        {
+            Name = ShortName(name),
+            StoreId = body["store_id"].IsMissing ? 0 : body["store_id"].Number(),
+            StartKey = PageKeys.Unescape(body["start_key"].Text()),
+            EndKey = PageKeys.Unescape(body["end_key"].Text()),
+        };
+        await PageKeys.CheckEncodingAsync(page, [scheduler.StartKey, scheduler.EndKey]);
+        return await page.ConfirmAsync<ChangeSchedulerResponse>(
+            new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add, RangeName = body["range_name"].Text() });
+    }
+
+    /// <param name="name">A name for <see cref="FindAsync"/>, or "all" to pause or resume every scheduler.</param>
+    private static async Task<object?> ChangeAsync(PageRequest page, string name, SchedulerChange change, ulong pauseMillis = 0)
+    {
+        foreach (var status in name == "all" && change != SchedulerChange.Remove ? await ListAsync(page) : await FindAsync(page, name))
+        {
+            await page.ChangeAsync<ChangeSchedulerResponse>(
+                new ChangeSchedulerRequest { Scheduler = status.Scheduler, Change = change, PauseMillis = pauseMillis });
+        }
+
+        return PdPages.Done;
+    }
+
+    private static async Task<List<SchedulerStatus>> ListAsync(PageRequest page) =>
+        [.. (await page.AskAsync<ListSchedulersResponse>(new ListSchedulersRequest())).Schedulers];
+
+    /// <param name="name">The full name of one scheduler, or the name of all of one kind.</param>
+    /// <returns>At least one scheduler.</returns>
+    private static async Task<List<SchedulerStatus>> FindAsync(PageRequest page, string name) =>
+        (await ListAsync(page)).FindAll(s => FullName(s) == name || s.Scheduler.Name == ShortName(name)) is { Count: > 0 } found
+            ? found
+            : throw NotFound($"scheduler {name} not found");
+
+    /// <summary>
+    /// Returns a scheduler's name in PD's form, followed by its store or key range: for example evict-leader-scheduler-1.
+    /// </summary>
+    private static string FullName(SchedulerStatus status) => status.Scheduler.Name + Suffix + status.Scheduler switch
+    {
+        _ when status.RangeName.Length > 0 => $"-{status.RangeName}",
+        { StoreId: not 0 and var id } => $"-{id}",
+        { StartKey.IsEmpty: true, EndKey.IsEmpty: true } => "",
+        var range => $"-{Convert.ToHexString(range.StartKey.Span)}-{Convert.ToHexString(range.EndKey.Span)}",
+    };
+
+    private static string ShortName(string name) => name.EndsWith(Suffix, StringComparison.Ordinal) ? name[..^Suffix.Length] : name;
+}

@@ -1,0 +1,140 @@
+using System.Globalization;
+using System.Text.Json;
+using TiKvActors.Protocol;
+using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+
+namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+
+/// <summary>The pages that show and change the settings of PD and of its stores.</summary>
+internal static class SettingPages
+{
+    /// <summary>The only kind of store limit here: the removal of replicas is not limited.</summary>
+    private const string AddPeer = "add-peer";
+
+    /// <summary>The settings of the section "replication". All others belong to "schedule".</summary>
+    private static readonly string[] _replication = ["max-replicas", "location-labels", "isolation-level"];
+
+    private static readonly (string Unit, double Mebibytes)[] _sizeUnits =
+        [("GiB", 1024), ("MiB", 1), ("KiB", 1.0 / 1024), ("B", 1.0 / (1 << 20))];
+
+    public static void Map(PdPages pages)
+    {
+        pages.Get("v1/config", async page =>
+        {
+            var settings = await ReadAsync(page, 0);
+            return new { Schedule = Section(settings, isReplication: false), Replication = Section(settings, isReplication: true) };
+        });
+        pages.Get("v1/config/schedule", async page => Section(await ReadAsync(page, 0), isReplication: false));
+        pages.Get("v1/config/replicate", async page => Section(await ReadAsync(page, 0), isReplication: true));
+        foreach (var path in new[] { "v1/config", "v1/config/schedule", "v1/config/replicate" })
+            pages.Post(path, page => SetAsync(page, 0, page.Body.Fields().SelectMany(FromPd)));
+
+        pages.Post("v1/store/{id}/weight", page =>
+            SetStoreAsync(page, [("leader-weight", page.Body["leader"].Amount()), ("region-weight", page.Body["region"].Amount())]));
+        pages.Post("v1/store/{id}/label", page => page.QueryFlag("force")
+            ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
+            : SetStoreAsync(page, page.Body.Fields().Select(label => ($"label.{label.Name}", label.Setting()))));
+        pages.Delete("v1/store/{id}/label", page => page.Body.Kind == JsonValueKind.String
+            ? SetStoreAsync(page, [($"label.{page.Body.Text()}", "")])
+            : throw Invalid("the body must be the key of the label, as a JSON string"));
+        pages.Post("v1/store/{id}/limit", page => SetStoreAsync(page, [("limit", Rate(page.Body))]));
+        pages.Get("v1/stores/limit", LimitsAsync);
+        pages.Post("v1/stores/limit", SetLimitsAsync);
+    }
+
+    /// <param name="storeId">0: the settings of PD.</param>
+    public static async Task<Dictionary<string, string>> ReadAsync(PageRequest page, ulong storeId) =>
+        (await page.AskAsync<GetSettingsResponse>(new GetSettingsRequest { StoreId = storeId })).Settings
+            .ToDictionary(s => s.Name, s => s.Value);
+
+    private static Dictionary<string, object> Section(Dictionary<string, string> settings, bool isReplication) =>
+        settings.Where(s => _replication.Contains(s.Key) == isReplication).Select(s => ToPd(s.Key, s.Value)).ToDictionary();
+
+    /// <summary>Returns a setting with the name, type and unit that PD's tools expect.</summary>
+    private static (string Name, object Value) ToPd(string name, string value) => name switch
+    {
+        "remove-extra-replica" => ("enable-remove-extra-replica", value == "on" ? "true" : "false"),
+        "store-limit" => ("default-store-limit", Limit(value)),
+        "max-merge-region-size" => (name, Mebibytes(value)),
+        // Go's durations have no days.
+        "split-merge-interval" or "max-store-down-time" when value is [.. var days, 'd'] => (name, $"{ParseDouble(days) * 24}h"),
+        "location-labels" or "isolation-level" => (name, value),
+        _ => (name, double.TryParse(value, CultureInfo.InvariantCulture, out var number) ? number : value),
+    };
+
+    /// <summary>
+    /// Reverses <see cref="ToPd"/>. PD's tools may put the section before the name, as in schedule.leader-schedule-limit.
+    /// </summary>
+    private static IEnumerable<(string Name, string Value)> FromPd(JsonInput setting) =>
+        (setting.Name.Split('.', 2) is ["schedule" or "replication", var rest] ? rest : setting.Name) switch
+        {
+            "enable-placement-rules" => setting.Setting() == "true" ? [] : throw Invalid("placement rules can't be turned off"),
+            "enable-remove-extra-replica" => [("remove-extra-replica", setting.Setting())],
+            "default-store-limit" => [("store-limit", setting[AddPeer].Amount())],
+            "max-merge-region-size" when setting.Kind == JsonValueKind.Number => [("max-merge-region-size", $"{setting.Setting()}MiB")],
+            var name => [(name, setting.Setting())],
+        };
+
+    private static double Mebibytes(string size)
+    {
+        var (unit, mebibytes) = _sizeUnits.First(u => size.EndsWith(u.Unit, StringComparison.Ordinal));
+        return Math.Ceiling(ParseDouble(size[..^unit.Length]) * mebibytes);
+    }
+
+    private static double ParseDouble(string number) => double.Parse(number, CultureInfo.InvariantCulture);
+
+    private static Dictionary<string, double> Limit(string rate) => new() { [AddPeer] = ParseDouble(rate) };
+
+    private static async Task<object?> LimitsAsync(PageRequest page)
+    {
+        CheckLimitType(page.Query("type") ?? "");
+        var common = (await ReadAsync(page, 0))["store-limit"];
+        var limits = new SortedDictionary<ulong, object>();
+        foreach (var id in (await StorePages.ListAsync(page)).Select(s => s.Store.Id))
+            limits[id] = Limit((await ReadAsync(page, id))["limit"] is { Length: > 0 } own ? own : common);
+        return limits;
+    }
+
+    /// <summary>Sets the limit of the stores with the labels in the body; without labels, of all present and future stores.</summary>
+    private static async Task<object?> SetLimitsAsync(PageRequest page)
+    {
+        var rate = Rate(page.Body);
+        var labels = page.Body["labels"] is { IsMissing: false } given ? given.Fields() : [];
+        var stores = (await StorePages.ListAsync(page)).Select(s => s.Store)
+            .Where(store => labels.All(wanted => store.Labels.Any(l => l.Key == wanted.Name && l.Value == wanted.Setting()))).ToList();
+        if (labels.Count == 0)
+            await SetAsync(page, 0, [("store-limit", rate)]);
+        else if (stores.Count == 0)
+            throw NotFound("no store has these labels");
+        foreach (var store in stores)
+            await SetAsync(page, store.Id, [("limit", labels.Count == 0 ? "" : rate)]);
+        return PdPages.Done;
+    }
+
+    private static string Rate(JsonInput body)
+    {
+        CheckLimitType(body["type"].Text());
+        return body["rate"].Amount();
+    }
+
+    private static void CheckLimitType(string type)
+    {
+        if (type is not ("" or AddPeer))
+            throw Invalid($"the only type of limit is {AddPeer}");
+    }
+
+    /// <summary>Changes settings of the store whose id is in the path.</summary>
+    private static Task<object?> SetStoreAsync(PageRequest page, IEnumerable<(string Name, string Value)> settings) =>
+        page.Id == 0 ? throw NotFound("there is no store 0") : SetAsync(page, page.Id, settings);
+
+    /// <summary>Changes the settings in their order, up to the first that PD refuses.</summary>
+    /// <param name="storeId">0: the settings of PD.</param>
+    private static async Task<object?> SetAsync(PageRequest page, ulong storeId, IEnumerable<(string Name, string Value)> settings)
+    {
+        // A malformed body fails here, before anything has changed.
+        var requests = settings.Select(s => new ChangeSettingRequest { StoreId = storeId, Name = s.Name, Value = s.Value }).ToList();
+        foreach (var request in requests)
+            await page.ChangeAsync<ChangeSettingResponse>(request);
+        return PdPages.Done;
+    }
+}

@@ -1,0 +1,45 @@
+using Akka.Actor;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Hosting.Grpc.Pages;
+
+/// <summary>Serves the pages of a store's status port.</summary>
+internal static class StatusPages
+{
+    public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
+    {
+        routes.MapGet("/status", () => actors.Node.Health is null ? NotServing() : Results.Ok());
+        routes.MapGet("/config", () => ModeOf(actors) is { } mode
+            ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
+            : NotServing());
+        actors.System.Settings.Setup.Get<StatusPagesSetup>().Value?.Map(routes);
+    }
+
+    /// <summary>Returns the settings in force, with some of them repeated under TiKV's names.</summary>
+    private static string Settings(ActorSystem system, APIVersion mode)
+    {
+        var region = system.Settings.Config.GetConfig("tikv.region");
+        return ConfigJson.Text(
+            system,
+            ("storage", new Dictionary<string, object>
+            {
+                ["api-version"] = mode == APIVersion.V2 ? 2 : 1,
+                ["enable-ttl"] = mode != APIVersion.V1,
+            }),
+            ("pessimistic-txn", new Dictionary<string, object>
+            {
+                ["in-memory"] = region.GetByteSize("max-lock-memory") > 0,
+                ["wait-for-lock-timeout"] = region.GetString("max-lock-wait"),
+            }));
+    }
+
+    /// <returns>Null while the store is closed or doesn't belong to a cluster yet.</returns>
+    private static APIVersion? ModeOf(NodeActors actors) => actors.Node.Engines?.Ident?.ApiVersion;
+
+    private static IResult NotServing() =>
+        Results.Text("the store does not serve requests at the moment\n", statusCode: StatusCodes.Status503ServiceUnavailable);
+}

@@ -1,0 +1,15 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Placement.Etcd;
+
+/// <summary>Ends a request with an error for its client.</summary>
+internal sealed class EtcdException(EtcdError error) : Exception(error.ToString())
+{
+    public EtcdError Error => error;
+
+    public static void ThrowIf(bool condition, EtcdError error)
+    {
+        if (condition)
+            throw new EtcdException(error);
+    }
+}

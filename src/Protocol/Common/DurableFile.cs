@@ -1,0 +1,83 @@
+using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
+
+namespace TiKvActors.Protocol.Common;
+
+/// <summary>Writes small files atomically: after a crash a file is either complete or not there.</summary>
+public static partial class DurableFile
+{
+    public static void Write(string path, ReadOnlySpan<byte> bytes)
+    {
+        var temporary = path + ".tmp";
+        using (var file = new FileStream(temporary, FileMode.Create, FileAccess.Write, FileShare.None))
+        {
+            file.Write(bytes);
+            Sync(file);
+        }
+        File.Move(temporary, path, overwrite: true);
+        SyncDirectory(Path.GetDirectoryName(path)!);
+    }
+
+    /// <summary>Shortens a file, durably.</summary>
+    public static void Cut(string path, long length)
+    {
+        using var file = new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.None);
+        file.SetLength(length);
+        Sync(file);
+    }
+
+    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+
+    /// <summary>
+    /// Creates a directory, and missing ones above it, that other users of the machine can't enter. Makes the names of these directories
+    /// durable, even if an earlier process created them and crashed before that.
+    /// </summary>
+    public static void CreateDirectory(string path)
+    {
+        var parent = Path.GetDirectoryName(path);
+        if (parent is not null && !Directory.Exists(parent))
+            CreateDirectory(parent);
+        if (OperatingSystem.IsWindows())
+            Directory.CreateDirectory(path);
+        else
+            Directory.CreateDirectory(path, Private);
+        if (parent is not null)
+            SyncDirectory(parent);
+    }
+
+    /// <summary>Like <see cref="CreateDirectory"/>, but also keeps other users out of a directory that already exists.</summary>
+    public static void CreatePrivateDirectory(string path)
+    {
+        CreateDirectory(path);
+        if (!OperatingSystem.IsWindows())
+            File.SetUnixFileMode(path, Private);
+    }
+
+    /// <summary>Makes the file names in a directory durable. Windows does that by itself.</summary>
+    public static void SyncDirectory(string path)
+    {
+        const int readOnly = 0;
+        if (OperatingSystem.IsWindows())
+            return;
+        var descriptor = Open(path, readOnly);
+        if (descriptor < 0)
+            throw new IOException($"cannot open directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
+        using var handle = new SafeFileHandle(descriptor, ownsHandle: true);
+        if (FSync(descriptor) != 0)
+            throw new IOException($"cannot sync directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
+    }
+
+    /// <summary>Syncs a file. Calls fsync directly, because FileStream.Flush(flushToDisk: true) doesn't report disk errors.</summary>
+    public static void Sync(FileStream file)
+    {
+        file.Flush(flushToDisk: OperatingSystem.IsWindows());
+        if (!OperatingSystem.IsWindows() && FSync((int)file.SafeFileHandle.DangerousGetHandle()) != 0)
+            throw new IOException($"cannot sync {file.Name}: {Marshal.GetLastPInvokeErrorMessage()}");
+    }
+
+    [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Open(string path, int flags);
+
+    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    private static partial int FSync(int descriptor);
+}

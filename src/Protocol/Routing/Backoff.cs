@@ -1,0 +1,58 @@
+namespace TiKvActors.Protocol.Routing;
+
+/// <summary>The reason for a pause. Each reason has its own backoff.</summary>
+internal enum BackoffKind
+{
+    /// <summary>The region cache was outdated. PD or the store may not be up to date yet, either.</summary>
+    RegionMiss,
+
+    /// <summary>The region has no known leader, probably because of an election.</summary>
+    NoLeader,
+
+    /// <summary>The peer cannot serve for the moment: merging, catching up, waiting for a read index.</summary>
+    NotReady,
+
+    /// <summary>A store refused more work.</summary>
+    ServerIsBusy,
+
+    /// <summary>A store did not answer or could not be reached.</summary>
+    Unreachable,
+
+    /// <summary>No PD endpoint answered.</summary>
+    Pd,
+
+    /// <summary>Another transaction holds a lock or has written the same key.</summary>
+    Contention,
+}
+
+/// <summary>
+/// Computes the pauses between the attempts of one call. Each kind of failure has its own exponential backoff. Half of each pause is
+/// random, so that callers that failed together do not return together.
+/// </summary>
+internal sealed class Backoff(Func<double> random)
+{
+    private readonly int[] _steps = new int[Enum.GetValues<BackoffKind>().Length];
+
+    /// <param name="kind">The reason for the pause. Each pause is up to twice as long as the previous one of the same kind.</param>
+    /// <param name="atLeast">The minimum pause, for which the server has asked.</param>
+    public TimeSpan Next(BackoffKind kind, TimeSpan atLeast = default)
+    {
+        var (first, growth, cap) = Curve(kind);
+        var full = Math.Min(cap, first * Math.Pow(growth, Math.Min(_steps[(int)kind]++, 30)));
+        var pause = TimeSpan.FromMilliseconds(full / 2 + full / 2 * random());
+        return pause > atLeast ? pause : atLeast;
+    }
+
+    /// <summary>Returns the first pause, the factor by which pauses grow, and the longest pause. Pauses are in milliseconds.</summary>
+    private static (double First, double Growth, double Cap) Curve(BackoffKind kind) => kind switch
+    {
+        BackoffKind.RegionMiss => (2, 2, 500),
+        // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would wait as long again.
+        BackoffKind.NoLeader or BackoffKind.NotReady => (4, 1.5, 500),
+        BackoffKind.ServerIsBusy => (50, 2, 2000),
+        BackoffKind.Unreachable => (20, 2, 1000),
+        BackoffKind.Pd => (50, 2, 1000),
+        BackoffKind.Contention => (4, 2, 500),
+        _ => throw new ArgumentOutOfRangeException(nameof(kind)),
+    };
+}

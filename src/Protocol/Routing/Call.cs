@@ -1,0 +1,214 @@
+using Google.Protobuf;
+
+namespace TiKvActors.Protocol.Routing;
+
+/// <summary>
+/// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so far. The parts of a
+/// batch call share this state (<see cref="ForPart"/>), but each part pauses on its own.
+/// </summary>
+internal sealed class Call
+{
+    private readonly Shared _shared;
+    private readonly CallKind _kind;
+    private Backoff? _backoff;
+    private bool _hadFreeRetry;
+
+    public Call(Operation operation, CallKind kind, TimeSpan timeout, CallEnvironment environment, CancellationToken cancellation)
+        : this(new Shared(operation, timeout, environment.Time.GetTimestamp(), environment, cancellation), kind)
+    {
+    }
+
+    private Call(Shared shared, CallKind kind) => (_shared, _kind) = (shared, kind);
+
+    public CancellationToken Cancellation => _shared.Cancellation;
+
+    public ByteString TraceId => _shared.TraceId;
+
+    public TimeSpan Remaining
+    {
+        get
+        {
+            var left = _shared.Timeout - _shared.Environment.Time.GetElapsedTime(_shared.Start);
+            return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        }
+    }
+
+    /// <summary>True if the client has sent a write of this call and got no answer, or one that does not tell the outcome.</summary>
+    public bool MayHaveHappened => _shared.MayHaveHappened;
+
+    private bool IsWrite => _kind is CallKind.IdempotentWrite or CallKind.ConditionalWrite;
+
+    public Call ForPart() => new(_shared, _kind);
+
+    /// <summary>
+    /// Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes or reads.
+    /// </summary>
+    public Call ForAuxiliaryRequests() => new(_shared, CallKind.Read);
+
+    /// <summary>
+    /// Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of it.
+    /// </summary>
+    public CallAttempt StartAttempt(TimeSpan timeout) =>
+        new(TimeSpan.FromTicks(Math.Min(timeout.Ticks, Remaining.Ticks)), _shared.Environment.Time, Cancellation);
+
+    /// <summary>Starts an attempt at a store. That of a <see cref="CallKind.Lock"/> ends only by its own timeout.</summary>
+    public CallAttempt StartStoreAttempt(TimeSpan timeout) =>
+        _kind == CallKind.Lock ? new(timeout, _shared.Environment.Time, CancellationToken.None) : StartAttempt(timeout);
+
+    /// <summary>Waits until a task has succeeded or failed. If the call ends first, the task goes on, and its error is ignored.</summary>
+    /// <inheritdoc cref="ThrowIfEnded"/>
+    public async ValueTask WaitAsync(Task task)
+    {
+        if (task.IsCompleted)
+            return;
+        Task ended = task.ContinueWith(
+            static done => done.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        await ended.WaitAsync(Remaining, _shared.Environment.Time, Cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!task.IsCompleted)
+            throw Cancellation.IsCancellationRequested ? Cancelled() : TimeoutFailure();
+    }
+
+    /// <exception cref="OperationCanceledException">The caller has cancelled the call.</exception>
+    /// <exception cref="ObjectDisposedException">The client is closed. The call had no effect.</exception>
+    /// <exception cref="Exception">No time is left (<see cref="CallEnvironment.TimedOut"/>).</exception>
+    public void ThrowIfEnded()
+    {
+        if (Cancellation.IsCancellationRequested)
+            throw Cancelled();
+        if (_shared.Environment.IsClosed)
+            throw Closed();
+        if (Remaining == TimeSpan.Zero)
+            throw TimeoutFailure();
+    }
+
+    /// <summary>Returns true once per call: the first retry after a correction of the region cache needs no pause.</summary>
+    public bool TakeFreeRetry() => !_hadFreeRetry && (_hadFreeRetry = true);
+
+    /// <summary>Remembers why the last attempt failed; the final exception quotes it.</summary>
+    public void Failed(Problem problem, string text, Protocol.Errorpb.Error? error = null)
+    {
+        Interlocked.Increment(ref _shared.FailedAttempts);
+        _shared.Last = new CallFailure(problem, text, error);
+        _shared.Environment.OnAttemptFailed(_shared.Operation, problem, text);
+    }
+
+    /// <summary>True if the last attempt failed because of another transaction's lock.</summary>
+    public bool FailedOnLock => _shared.Last.Problem == Problem.Locked;
+
+    /// <summary>True if the last attempt failed because of a certificate.</summary>
+    public bool FailedOnTls => _shared.Last.Problem == Problem.Tls;
+
+    /// <summary>
+    /// True if the last attempt failed because a store refused more work, or because its answer would have been too large.
+    /// </summary>
+    public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
+
+    /// <summary>The import or flashback that had closed the region of the last attempt; null if it failed for another reason.</summary>
+    public ulong? ClosedBy => _shared.Last.Error?.FlashbackInProgress?.FlashbackStartTs;
+
+    public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
+
+    /// <summary>Records that the answer to a request was lost.</summary>
+    /// <exception cref="Exception">
+    /// The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).
+    /// </exception>
+    public void RecordLostAnswer(string text)
+    {
+        MarkUndeterminedUnlessRead();
+        if (_kind == CallKind.ConditionalWrite)
+            throw Undetermined(text);
+    }
+
+    public void MarkUndeterminedUnlessRead()
+    {
+        if (!IsWrite)
+            return;
+        _shared.MayHaveHappened = true;
+        _shared.Environment.OnAnswerLost();
+    }
+
+    /// <exception cref="OperationCanceledException">The caller cancelled the call during the pause.</exception>
+    /// <exception cref="Exception">The pause would last until the deadline, so there is no time for another attempt.</exception>
+    public async Task PauseAsync(BackoffKind kind, TimeSpan atLeast = default)
+    {
+        _backoff ??= new Backoff(_shared.Environment.NextRandom);
+        var pause = _backoff.Next(kind, atLeast);
+        var remaining = Remaining;
+        // A last attempt without the time for an answer would turn a refused write into one with an unknown outcome.
+        if (IsWrite && (remaining - pause).TotalMilliseconds < Math.Min(pause.TotalMilliseconds / 2, 250))
+            pause = remaining;
+        // Not Task.Delay, whose cancellation resumes on another thread: a call in virtual time would no longer be repeatable.
+        var over = new TaskCompletionSource();
+        using (var timer = StartAttempt(pause))
+        {
+            timer.Token.Register(over.SetResult);
+            await over.Task.ConfigureAwait(false);
+        }
+
+        if (Cancellation.IsCancellationRequested)
+            throw Cancelled();
+
+        // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of the earlier
+        // failures. If no failure was recorded, the caller reports the timeout itself.
+        if (pause >= remaining && Volatile.Read(ref _shared.FailedAttempts) > 0)
+            throw TimeoutFailure();
+    }
+
+    /// <summary>Returns the exception for an error that a retry would not change.</summary>
+    public Exception Refused(string text) =>
+        _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Refused(_shared.Operation, text);
+
+    public Exception Invalid(string text) =>
+        _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Invalid(_shared.Operation, text);
+
+    /// <summary>Returns the error of a cancelled call. Callers take an <see cref="OperationCanceledException"/> for no effect.</summary>
+    public Exception Cancelled() => _shared.MayHaveHappened
+        ? Undetermined("it was cancelled after it was sent")
+        : new OperationCanceledException($"{_shared.Operation} was cancelled", Cancellation);
+
+    private Exception Closed() => _shared.MayHaveHappened
+        ? Undetermined("the client was closed") : new ObjectDisposedException(null, $"{_shared.Operation} failed: the client is closed");
+
+    private Exception Undetermined(string text) => _shared.Environment.Undetermined(_shared.Operation, text);
+
+    private Exception TimeoutFailure()
+    {
+        var limit = string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{_shared.Timeout.TotalSeconds:0.###} s");
+        return _shared.MayHaveHappened
+            ? Undetermined($"no answer within {limit}, {FailedAttemptsText}; last: "
+                + (ReplicaAnswers.LacksQuorum ? ReplicaAnswers.ToString() : _shared.Last.Text))
+            : _shared.Environment.TimedOut(new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaAnswers));
+    }
+
+    private string FailedAttemptsText => _shared.FailedAttempts == 1 ? "1 failed attempt" : $"{_shared.FailedAttempts} failed attempts";
+
+    private sealed class Shared(
+        Operation operation, TimeSpan timeout, long start, CallEnvironment environment, CancellationToken cancellation)
+    {
+        public readonly Operation Operation = operation;
+        public readonly TimeSpan Timeout = timeout;
+        public readonly long Start = start;
+        public readonly CallEnvironment Environment = environment;
+        public readonly CancellationToken Cancellation = cancellation;
+        public readonly ByteString TraceId = environment.NextTraceId();
+
+        /// <summary>Created on the first failure, because nearly all calls succeed at once.</summary>
+        public ReplicaAnswers? ReplicaAnswers;
+        public int FailedAttempts;
+        public volatile bool MayHaveHappened;
+        public volatile CallFailure Last = CallFailure.None;
+    }
+}
+
+/// <summary>The kind of the last failure. It selects the exception that the call throws at its deadline.</summary>
+internal enum Problem
+{
+    Other,
+    NoLeader,
+    ServerIsBusy,
+    DiskFull,
+    NoPd,
+    NotBootstrapped,
+    Locked,
+    Tls,
+}

@@ -1,0 +1,92 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Protocol.Routing;
+
+/// <summary>
+/// What all calls of one client or node have in common: time, randomness, limits, and the exceptions with which calls fail. Thread-safe.
+/// </summary>
+internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
+{
+    private bool _isClosed;
+
+    public TimeProvider Time => time;
+
+    public RoutingLimits Limits => limits;
+
+    /// <summary>True once the client is closed: it sends nothing from then on.</summary>
+    public bool IsClosed
+    {
+        get => Volatile.Read(ref _isClosed);
+        set => Volatile.Write(ref _isClosed, value);
+    }
+
+    /// <summary>Returns a random number that is at least 0 and less than 1.</summary>
+    public abstract double NextRandom();
+
+    /// <summary>Returns an id by which a call can be traced; empty if calls have none.</summary>
+    public virtual ByteString NextTraceId() => ByteString.Empty;
+
+    /// <summary>Called before each request to a store, and may add to its context.</summary>
+    /// <param name="address">HOST:PORT of the store.</param>
+    public virtual void OnSending(Context context, string address)
+    {
+    }
+
+    /// <summary>Called when an attempt has failed, whether or not another one follows.</summary>
+    public virtual void OnAttemptFailed(Operation operation, Problem problem, string text)
+    {
+    }
+
+    /// <summary>Called when the answer to a write was lost, so that the write may have had an effect.</summary>
+    public virtual void OnAnswerLost()
+    {
+    }
+
+    /// <summary>
+    /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has its own field
+    /// for that.
+    /// </summary>
+    public virtual string? RefusalIn(IRegionResponse response) => null;
+
+    /// <summary>Creates the exception for an error that a retry would not change.</summary>
+    public abstract Exception Refused(Operation operation, string text);
+
+    /// <summary>Creates the exception for an invalid request.</summary>
+    public abstract Exception Invalid(Operation operation, string text);
+
+    /// <summary>Creates the exception for a write whose outcome is unknown.</summary>
+    public abstract Exception Undetermined(Operation operation, string text);
+
+    /// <summary>Returns whether an exception says that the outcome of a write is unknown.</summary>
+    public abstract bool IsUndetermined(Exception exception);
+
+    /// <summary>Creates the exception for a call that had no effect until its deadline.</summary>
+    public abstract Exception TimedOut(CallTimeout timeout);
+}
+
+/// <param name="AttemptTimeout">The time limit of one attempt.</param>
+/// <param name="SlowAttemptTimeout">The time limit of one attempt if the work grows with the data, as in scans.</param>
+/// <param name="PdAttemptTimeout">The time limit of one request to PD.</param>
+/// <param name="RegionsPerLoad">The number of regions that one request to PD loads into the cache.</param>
+/// <param name="MaxParallelShares">The maximum number of requests that one batch call has in progress at the same time.</param>
+/// <param name="MaxBatchRequests">The maximum number of items in one request of a batch call.</param>
+/// <param name="MaxBatchBytes">The size from which a batch call begins another request.</param>
+internal sealed record RoutingLimits(
+    TimeSpan AttemptTimeout, TimeSpan SlowAttemptTimeout, TimeSpan PdAttemptTimeout, int RegionsPerLoad = 64, int MaxParallelShares = 1,
+    int MaxBatchRequests = int.MaxValue, int MaxBatchBytes = int.MaxValue);
+
+/// <summary>Describes a call that did not finish in time.</summary>
+/// <param name="Limit">The time limit of the call, with its unit.</param>
+/// <param name="Tries">The number of failed attempts, in words.</param>
+/// <param name="Last">The reason why the last attempt failed.</param>
+/// <param name="ReplicaAnswers">What the replicas of the last region answered.</param>
+internal sealed record CallTimeout(Operation Operation, string Limit, string Tries, CallFailure Last, ReplicaAnswers ReplicaAnswers);
+
+/// <summary>The reason why an attempt failed.</summary>
+/// <param name="Error">The region error, if a store answered with one.</param>
+internal sealed record CallFailure(Problem Problem, string Text, Error? Error = null)
+{
+    public static readonly CallFailure None = new(Problem.Other, "nothing was tried yet");
+}

@@ -1,0 +1,11 @@
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Protocol.Routing;
+
+/// <summary>Describes a call for messages. The text is only composed when it is needed.</summary>
+/// <param name="Count">The number of keys, for calls on several keys.</param>
+internal readonly record struct Operation(string What, ReadOnlyMemory<byte>? Key = null, int? Count = null)
+{
+    public override string ToString() =>
+        Key is { } key ? $"{What} {KeyText.Brief(key.Span)}" : Count is { } count ? $"{What} {count} key{(count == 1 ? "" : "s")}" : What;
+}

@@ -1,0 +1,165 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Protocol.Routing;
+
+/// <summary>One item of a batch call.</summary>
+/// <param name="Bytes">The approximate size that the item adds to a request.</param>
+internal readonly record struct ShareItem(int Index, ByteString RequestKey, int Bytes)
+{
+    public static IReadOnlyList<ShareItem> Of(IEnumerable<ByteString> requestKeys)
+    {
+        var items = new List<ShareItem>();
+        foreach (var key in requestKeys)
+            items.Add(new ShareItem(items.Count, key, key.Length));
+        return items;
+    }
+
+    /// <summary>Copies the values that a store returned to the places of their items. Items without a value keep what they have.</summary>
+    public static void TakeValues(IReadOnlyList<ShareItem> share, IEnumerable<KvPair> pairs, byte[]?[] values)
+    {
+        var found = new Dictionary<ByteString, ByteString>();
+        foreach (var pair in pairs)
+            found[pair.Key] = pair.Value;
+        foreach (var item in share)
+        {
+            if (found.TryGetValue(item.RequestKey, out var value))
+                values[item.Index] = value.ToByteArray();
+        }
+    }
+}
+
+/// <summary>
+/// Splits a batch call into requests to regions. The items of a region are sent in requests of limited size, several at a time. If regions
+/// change, the remaining items are grouped again.
+/// </summary>
+internal sealed class RegionShares(RegionRouter router, CallEnvironment environment)
+{
+    /// <summary>
+    /// The number of requests into which a request is split after a busy store refused it, because its answer may have been too large.
+    /// </summary>
+    private const int Pieces = 8;
+
+    private const int MaxSplits = 256;
+
+    /// <summary>
+    /// Groups the keys at which regions shall be split. The caller sends one group after the other, because a store that gets thousands of
+    /// regions at once doesn't answer in time.
+    /// </summary>
+    public static IEnumerable<IReadOnlyList<ByteString>> GroupSplitKeys(IEnumerable<ByteString> requestKeys) =>
+        requestKeys.Distinct().Order(ByteStringOrder.Instance).Chunk(MaxSplits);
+
+    /// <param name="send">Sends the items to one region, once. Returns the items that must be sent again.</param>
+    /// <param name="hasLargeAnswers">
+    /// True if answers may exceed the maximum size. A store refuses such requests with the error that it is busy.
+    /// </param>
+    public Task RunAsync(
+        Call call, IReadOnlyList<ShareItem> items,
+        Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send, bool hasLargeAnswers = false) =>
+        RunAsync(
+            call, items, send, new SemaphoreSlim(environment.Limits.MaxParallelShares),
+            environment.Limits.MaxBatchRequests, hasLargeAnswers);
+
+    private async Task RunAsync(
+        Call call, IReadOnlyList<ShareItem> items, Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
+        SemaphoreSlim slots, int maxItems, bool hasLargeAnswers)
+    {
+        var shares = await PlanAsync(call, items, maxItems).ConfigureAwait(false);
+        var sends = new Task[shares.Count];
+        for (var i = 0; i < sends.Length; i++)
+            sends[i] = SendAsync(sends.Length == 1 ? call : call.ForPart(), shares[i].Region, shares[i].Items);
+        try
+        {
+            await (sends.Length == 1 ? sends[0] : Task.WhenAll(sends)).ConfigureAwait(false);
+        }
+        catch (Exception) when (sends.Length > 1)
+        {
+            throw CombineFailures(call, sends);
+        }
+
+        async Task SendAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> shareItems)
+        {
+            IReadOnlyList<ShareItem> again;
+            if (!slots.Wait(0, CancellationToken.None))
+                await EnterAsync(part, slots).ConfigureAwait(false);
+            try
+            {
+                again = await send(part, region, shareItems).ConfigureAwait(false);
+            }
+            finally
+            {
+                slots.Release();
+            }
+            if (again.Count == 0)
+                return;
+            var most = hasLargeAnswers && part.FailedOnBusyStore ? Math.Max(1, shareItems.Count / Pieces) : maxItems;
+            await RunAsync(part, again, send, slots, most, hasLargeAnswers).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Returns the exception for the whole call. If the outcome of one request is unknown, so is the outcome of the call.
+    /// </summary>
+    private Exception CombineFailures(Call call, Task[] sends)
+    {
+        var failures = sends.Select(s => s.Exception?.InnerException).OfType<Exception>().ToList();
+        if (Array.Exists(sends, s => s.IsCanceled))
+            return call.Cancelled();
+        return failures.Find(environment.IsUndetermined) ?? failures[0];
+    }
+
+    private static async Task EnterAsync(Call call, SemaphoreSlim slots)
+    {
+        try
+        {
+            await slots.WaitAsync(call.Cancellation).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            throw call.Cancelled();
+        }
+    }
+
+    private async ValueTask<List<(CachedRegion Region, List<ShareItem> Items)>> PlanAsync(
+        Call call, IReadOnlyList<ShareItem> items, int maxItems)
+    {
+        var shares = new List<(CachedRegion Region, List<ShareItem> Items)>();
+        CachedRegion? region = null;
+        List<ShareItem> share = [];
+        long bytes = 0;
+        foreach (var item in InKeyOrder(items))
+        {
+            var sameRegion = region is not null && region.Contains(item.RequestKey);
+            if (!sameRegion)
+                region = await router.LocateAsync(call, item.RequestKey).ConfigureAwait(false);
+            if (!sameRegion || share.Count == maxItems
+                || bytes + item.Bytes > environment.Limits.MaxBatchBytes)
+            {
+                shares.Add((region!, share = []));
+                bytes = 0;
+            }
+            share.Add(item);
+            bytes += item.Bytes;
+        }
+        return shares;
+    }
+
+    /// <summary>Returns the items in key order. Often they are sorted already, for example the writes of a transaction.</summary>
+    private static IEnumerable<ShareItem> InKeyOrder(IReadOnlyList<ShareItem> items)
+    {
+        for (var i = 1; i < items.Count; i++)
+        {
+            if (ByteStringOrder.Instance.Compare(items[i - 1].RequestKey, items[i].RequestKey) > 0)
+                return items.OrderBy(item => item.RequestKey, ByteStringOrder.Instance);
+        }
+
+        return items;
+    }
+}
+
+internal sealed class ByteStringOrder : IComparer<ByteString>
+{
+    public static readonly ByteStringOrder Instance = new();
+
+    public int Compare(ByteString? x, ByteString? y) => x!.Span.SequenceCompareTo(y!.Span);
+}

@@ -1,0 +1,89 @@
+using TiKvActors.Regions.Coprocessor.Types;
+
+namespace TiKvActors.Regions.Coprocessor.Expressions;
+
+/// <summary>The comparison operators, <c>IN</c>, <c>IS NULL</c> and <c>FIELD</c>.</summary>
+internal static class Comparisons
+{
+    public static void AddTo(Functions table)
+    {
+        foreach (var kind in Functions.Kinds)
+        {
+            table.Add($"LT{kind}", call => Compare(call, kind, less: true));
+            table.Add($"LE{kind}", call => Compare(call, kind, less: true, equal: true));
+            table.Add($"EQ{kind}", call => Compare(call, kind, equal: true));
+            table.Add($"NE{kind}", call => Compare(call, kind, less: true, greater: true));
+            table.Add($"GE{kind}", call => Compare(call, kind, equal: true, greater: true));
+            table.Add($"GT{kind}", call => Compare(call, kind, greater: true));
+            table.Add($"NullEQ{kind}", call => NullSafeEqual(call, kind));
+            table.Add($"In{kind}", call => In(call, kind));
+            // TiDB casts JSON to a string for this test.
+            if (kind != Kind.Json)
+                table.Add($"{kind}IsNull", call => IsNull(call.Argument(0, kind)));
+        }
+
+        table.Add("FieldInt", call => Field(call, Kind.Int, (a, b) => a.Bits.CompareTo(b.Bits)));
+        table.Add("FieldReal", call => Field(call, Kind.Real, OrderOf(call, Kind.Real)));
+        table.Add("FieldString", call => Field(call, Kind.String, OrderOf(call, Kind.String)));
+        table.Add("Strcmp", call =>
+        {
+            var order = OrderOf(call, Kind.String);
+            return call.Map(Kind.String, Kind.String, (a, b) => Math.Sign(order(a, b)));
+        });
+    }
+
+    private static Comparison<Datum> OrderOf(Call call, Kind kind) => Datum.OrderOf(kind, call.Type.CollationId);
+
+    private static Evaluator IsNull(Evaluator argument) => row => argument(row).IsNull;
+
+    private static Evaluator Compare(Call call, Kind kind, bool less = false, bool equal = false, bool greater = false)
+    {
+        var order = OrderOf(call, kind);
+        return call.Map(kind, kind, (a, b) => order(a, b) switch { < 0 => less, 0 => equal, > 0 => greater });
+    }
+
+    private static Evaluator NullSafeEqual(Call call, Kind kind)
+    {
+        var (left, right, order) = (call.Argument(0, kind), call.Argument(1, kind), OrderOf(call, kind));
+        return row => (left(row), right(row)) is var (a, b) && (a.IsNull || b.IsNull ? a.IsNull == b.IsNull : order(a, b) == 0);
+    }
+
+    private static Evaluator In(Call call, Kind kind)
+    {
+        var (subject, order) = (call.Argument(0, kind), OrderOf(call, kind));
+        // Lists can have thousands of constants, so those are sorted. Strings are sorted by their keys, which order invalid text, too.
+        var collation = kind == Kind.String ? Collation.Of(call.Type.CollationId) : null;
+        var keyOrder = Comparer<Datum>.Create(Datum.OrderOf(kind, collationId: 0));
+        var byConstancy = call.Arguments.Skip(1).ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.Session));
+        var keys = new SortedSet<Datum>(keyOrder);
+        foreach (var constant in byConstancy[true])
+            keys.Add(KeyOf(constant([])));
+        var others = byConstancy[false].ToArray();
+        return row =>
+        {
+            var value = subject(row);
+            var (isFound, isUnknown) = (!value.IsNull && keys.Contains(KeyOf(value)), value.IsNull);
+            foreach (var other in others)
+            {
+                var item = other(row);
+                isUnknown |= item.IsNull;
+                isFound |= !value.IsNull && !item.IsNull && order(value, item) == 0;
+            }
+
+            return isUnknown && !isFound ? Datum.Null : isFound;
+        };
+
+        Datum KeyOf(Datum value) => collation is null ? value : collation.KeyOf(value.Bytes).ToArray();
+    }
+
+    private static Evaluator Field(Call call, Kind kind, Comparison<Datum> order)
+    {
+        var (subject, items) = (call.Argument(0, kind), call.Rest(1, kind));
+        return row =>
+        {
+            var value = subject(row);
+            var values = Array.ConvertAll(items, item => item(row));
+            return 1 + Array.FindIndex(values, item => !value.IsNull && !item.IsNull && order(value, item) == 0);
+        };
+    }
+}

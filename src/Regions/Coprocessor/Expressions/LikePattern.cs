@@ -1,0 +1,54 @@
+using TiKvActors.Regions.Coprocessor.Types;
+
+namespace TiKvActors.Regions.Coprocessor.Expressions;
+
+/// <summary>A pattern of <c>LIKE</c>. Trailing spaces count in all collations.</summary>
+internal sealed class LikePattern
+{
+    private const int AnyCharacter = -1;
+    private const int AnyText = -2;
+
+    private readonly Collation _collation;
+
+    /// <summary>The weights of the characters, and wildcards.</summary>
+    private readonly List<int> _items = [];
+
+    public LikePattern(ReadOnlySpan<byte> pattern, byte escape, Collation collation)
+    {
+        _collation = collation;
+        while (!pattern.IsEmpty)
+        {
+            var character = collation.Take(ref pattern);
+            _items.Add(character == escape ? collation.WeightOf(pattern.IsEmpty ? escape : collation.Take(ref pattern))
+                : character switch { '_' => AnyCharacter, '%' => AnyText, _ => collation.WeightOf(character) });
+        }
+    }
+
+    public bool Matches(ReadOnlySpan<byte> text, Session session)
+    {
+        // After a mismatch, the last % takes one more character. Earlier ones never have to.
+        var afterWildcard = text[..0];
+        for (int next = 0, restart = 0; next < _items.Count || !text.IsEmpty;)
+        {
+            int? item = next < _items.Count ? _items[next++] : null;
+            if (item == AnyText)
+            {
+                if (next == _items.Count)
+                    return true;
+                restart = next;
+                afterWildcard = text;
+            }
+            else if (text.IsEmpty || (_collation.WeightOf(_collation.Take(ref text)) != item && item != AnyCharacter))
+            {
+                if (afterWildcard.IsEmpty)
+                    return false;
+                session.Spend(next - restart);
+                _collation.Take(ref afterWildcard);
+                next = restart;
+                text = afterWildcard;
+            }
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,42 @@
+using System.Buffers;
+using System.Numerics;
+
+namespace TiKvActors.Regions.Coprocessor.Types;
+
+/// <summary>Writes what <see cref="ByteReader"/> reads.</summary>
+internal static class ByteWriter
+{
+    extension(ArrayBufferWriter<byte> output)
+    {
+        public void WriteByte(byte value) => output.WriteLittleEndian(value);
+
+        public void WriteLittleEndian<T>(T value)
+            where T : IBinaryInteger<T>
+        {
+            value.TryWriteLittleEndian(output.GetSpan(sizeof(long)), out var written);
+            output.Advance(written);
+        }
+
+        /// <summary>Writes the lowest bytes of a number.</summary>
+        public void WriteBigEndian(long value, int bytes = sizeof(long))
+        {
+            while (bytes-- > 0)
+                output.WriteByte((byte)(value >> 8 * bytes));
+        }
+
+        public void WriteZeros(int count)
+        {
+            output.GetSpan(count)[..count].Clear();
+            output.Advance(count);
+        }
+
+        public void WriteVarint(long value)
+        {
+            for (; (ulong)value >= 0x80; value >>>= 7)
+                output.WriteByte((byte)(value | 0x80));
+            output.WriteByte((byte)value);
+        }
+
+        public void WriteZigZag(long value) => output.WriteVarint(value << 1 ^ value >> 63);
+    }
+}

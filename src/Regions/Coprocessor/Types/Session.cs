@@ -1,0 +1,98 @@
+using TiKvActors.Regions.Coprocessor.Tipb;
+
+namespace TiKvActors.Regions.Coprocessor.Types;
+
+/// <summary>The settings of the SQL statement that a plan belongs to, and the warnings that the plan has raised.</summary>
+internal sealed class Session(DAGRequest request)
+{
+    private const int QuotedChars = 128;
+    private const int MaxWarnings = 64;
+    private const int MaxWorkPerRow = 64 << 20;
+
+    private readonly StatementFlags _flags = (StatementFlags)request.Flags;
+    private long _work;
+
+    /// <summary>What TiDB derives from the kind of statement and the SQL mode. It doesn't send the mode itself.</summary>
+    [Flags]
+    private enum StatementFlags : ulong
+    {
+        IgnoreTruncation = 1,
+        WarnOfTruncation = 1 << 1,
+        Insert = 1 << 3,
+        WarnOfDivisionByZero = 1 << 8,
+    }
+
+    /// <summary>The first warnings.</summary>
+    public List<Error> Warnings { get; } = [];
+
+    public long WarningCount { get; private set; }
+
+    public bool IsInsert => _flags.HasFlag(StatementFlags.Insert);
+
+    /// <summary>The number of fractional digits that a division adds.</summary>
+    public int DivisionDigits => request.HasDivPrecisionIncrement ? (int)Math.Min(request.DivPrecisionIncrement, SqlDecimal.MaxScale) : 4;
+
+    public TimeZoneInfo Zone => field ??= FindZone();
+
+    public void Warn(SqlError code, string message)
+    {
+        if (WarningCount++ < MaxWarnings)
+            Warnings.Add(new Error { Code = (int)code, Msg = message });
+    }
+
+    /// <summary>Reports a value that was cut or clamped. The statement ignores that, gets a warning, or fails.</summary>
+    public void ReportTruncation(SqlError code, string message)
+    {
+        if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
+            WarnOrFail(StatementFlags.WarnOfTruncation, code, message);
+    }
+
+    /// <inheritdoc cref="ReportTruncation(SqlError, string)"/>
+    public void ReportTruncation(string type, string value, SqlError code = SqlError.TruncatedWrongValue) =>
+        ReportTruncation(code, $"Truncated incorrect {type} value: '{value[..Math.Min(value.Length, QuotedChars)]}'");
+
+    /// <summary>Reports a number that a cast has clamped. As an error it has another code than as a warning.</summary>
+    public void ReportOverflow(string type, string value, string target)
+    {
+        if (_flags.HasFlag(StatementFlags.WarnOfTruncation))
+            ReportTruncation(type, value);
+        else if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
+            throw SqlException.OutOfRange(target, value[..Math.Min(value.Length, QuotedChars)]);
+    }
+
+    /// <summary>Returns NULL with a warning, or fails the statement.</summary>
+    public Datum DivideByZero()
+    {
+        WarnOrFail(StatementFlags.WarnOfDivisionByZero, SqlError.DivisionByZero, "Division by 0");
+        return Datum.Null;
+    }
+
+    public void BeginRow() => _work = 0;
+
+    /// <summary>
+    /// Counts bytes that are built or steps that are taken for the current row. A scan can pause only between rows, so the work for one
+    /// row must have a limit.
+    /// </summary>
+    public void Spend(long work)
+    {
+        if ((_work += work) > MaxWorkPerRow)
+            throw new RefusalException($"the expressions need too much memory or time for one row: {RefusalException.UseScansOnly}");
+    }
+
+    private void WarnOrFail(StatementFlags warns, SqlError code, string message)
+    {
+        if (!_flags.HasFlag(warns))
+            throw new SqlException(code, message);
+        Warn(code, message);
+    }
+
+    private TimeZoneInfo FindZone() => (request.TimeZoneName, request.TimeZoneOffset) switch
+    {
+        ("" or "UTC" or ['+' or '-', ..], >= -14 * 3600 and <= 14 * 3600 and var seconds) when seconds % 60 == 0 =>
+            TimeZoneInfo.CreateCustomTimeZone("session", TimeSpan.FromSeconds(seconds), null, null),
+        // TiDB couldn't find the name of its machine's zone.
+        ("System", _) => TimeZoneInfo.Local,
+        var (name, _) => TimeZoneInfo.TryFindSystemTimeZoneById(name, out var zone) ? zone
+            : throw new RefusalException($"the store's machine does not know the time zone '{name}': install or update tzdata there"),
+    };
+}

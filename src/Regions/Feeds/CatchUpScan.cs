@@ -1,0 +1,70 @@
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
+
+namespace TiKvActors.Regions.Feeds;
+
+/// <summary>
+/// Reads, in slices, the changes since a subscription's checkpoint, or the current values of its raw keys. Owns its snapshot.
+/// </summary>
+/// <param name="region">The region in the snapshot.</param>
+internal sealed class CatchUpScan(Subscription subscription, IDataSnapshot snapshot, Region region, APIVersion mode, FeedSettings settings)
+    : IDisposable
+{
+    private byte[] _start = subscription.Start.ToByteArray();
+    private byte[] _end = subscription.End.ToByteArray();
+
+    /// <summary>Passes the rows of the next slice to <paramref name="emit"/>, which returns their size.</summary>
+    /// <returns>False if the scan has ended.</returns>
+    public bool ReadSlice(Func<Row, int> emit, long unixMilliseconds)
+    {
+        using var reader = new RowReader(snapshot, mode);
+        // The range of an import was empty, and its rows may still be discarded.
+        return subscription.IsRaw ? !region.IsImporting && ReadValues(reader, emit, unixMilliseconds) : ReadVersions(reader, emit);
+    }
+
+    public void Dispose() => snapshot.Dispose();
+
+    /// <summary>Reads backwards, because a key's versions are stored with the newest one first.</summary>
+    private bool ReadVersions(RowReader reader, Func<Row, int> emit)
+    {
+        using var cursor = snapshot.OpenCursor(ColumnFamily.Write, _start, _end, fillCache: false);
+        var (records, bytes) = (0, 0);
+        for (cursor.SeekToLast(); cursor.Valid; cursor.Prev())
+        {
+            var commitTs = MvccKeys.TimestampOf(cursor.Key);
+            if (subscription.Wants(commitTs) && WriteRecord.Decode(cursor.Key, cursor.Value) is { ChangesData: true } record
+                && !(region.IsImporting && record.StartTs == region.ImportId))
+                bytes += emit(reader.Committed(MvccKeys.RegionKeyOf(cursor.Key), commitTs, record, subscription.Shape));
+            if (++records < settings.SliceRecords && bytes < settings.BatchBytes)
+                continue;
+            _end = cursor.Key.ToArray();
+            return true;
+        }
+
+        return false;
+    }
+
+    private bool ReadValues(RowReader reader, Func<Row, int> emit, long unixMilliseconds)
+    {
+        using var cursor = snapshot.OpenCursor(ColumnFamily.Default, _start, _end, fillCache: false);
+        var (records, bytes) = (0, 0);
+        for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
+        {
+            if (records++ == settings.SliceRecords || bytes >= settings.BatchBytes)
+            {
+                _start = cursor.Key.ToArray();
+                return true;
+            }
+
+            var value = reader.DecodeRaw(cursor.Key, cursor.Value);
+            if (!value.IsExpiredAt(unixMilliseconds))
+                bytes += emit(reader.RawPut(cursor.Key, value, subscription.Shape));
+        }
+
+        return false;
+    }
+}

@@ -1,0 +1,167 @@
+using TiKvActors.Protocol.Cdcpb;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Storage.Mvcc;
+using ReadState = TiKvActors.Protocol.Kvrpcpb.ReadState;
+using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
+
+namespace TiKvActors.Regions.Feeds;
+
+/// <summary>
+/// Passes the changes of a region to its subscriptions, for as long as this store leads it and its version stays the same.
+/// </summary>
+/// <param name="appliedIndex">An applied index from after the <see cref="ChangeTap"/> began to watch the region.</param>
+internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress progress)
+{
+    private readonly RangeIndex<Subscription> _raw = new();
+    private readonly RangeIndex<Subscription> _transactional = new();
+    private readonly List<Subscription> _found = [];
+    private readonly Dictionary<RowShape, Row> _rows = [];
+
+    /// <summary>A safe timestamp whose entries have not come yet.</summary>
+    private ReadState? _awaited;
+    private ulong? _resolvedAtLastCheck;
+    private bool _hasEnded;
+
+    public Region Region { get; private set; } = region;
+
+    public ReadProgress Progress => progress;
+
+    /// <summary>The last entry whose writes were passed on.</summary>
+    public ulong AppliedIndex { get; private set; } = appliedIndex;
+
+    /// <summary>No entry after <see cref="AppliedIndex"/> commits anything at or below this timestamp.</summary>
+    public ulong ResolvedTs { get; private set; }
+
+    public bool IsEmpty => _raw.All.Count + _transactional.All.Count == 0;
+
+    public IEnumerable<Subscription> Subscriptions => _raw.All.Concat(_transactional.All);
+
+    public bool NeedsResolving(bool onlyPrompt) => _transactional.All.Any(s => !onlyPrompt || s.Options.IsPrompt);
+
+    public void Add(Subscription subscription) => (subscription.IsRaw ? _raw : _transactional).Add(subscription);
+
+    public void NoteEnd() => _hasEnded = true;
+
+    public void RemoveEnded()
+    {
+        if (!_hasEnded)
+            return;
+        _raw.RemoveAll(s => s.HasEnded);
+        _transactional.RemoveAll(s => s.HasEnded);
+        _hasEnded = false;
+    }
+
+    /// <returns>The error that ends the feed; null if it goes on.</returns>
+    public Error? Publish(AppliedBatch batch, RowReader reader)
+    {
+        if (batch.Writes is null)
+            return FeedErrors.Congested(Region.Id);
+        if (batch.AppliedIndex <= AppliedIndex)
+            return null;
+        if (batch.Region.RegionEpoch.Version != Region.RegionEpoch.Version)
+            return FeedErrors.EpochNotMatch(batch.Region);
+        // The peer has installed a snapshot, or has restarted.
+        if (batch.After != AppliedIndex)
+            return FeedErrors.NotLeader(Region.Id);
+
+        (Region, AppliedIndex) = (batch.Region, batch.AppliedIndex);
+        foreach (var write in batch.Writes)
+        {
+            if (write.DeleteRange is { } range)
+                PublishRange(range, isRaw: !RowReader.IsInWriteFamily(write), batch, reader);
+            else if (!RowReader.IsInWriteFamily(write))
+                PublishRaw(write, batch, reader);
+            else if (write.Put is { } put && _transactional.All.Count > 0)
+                PublishCommit(put, batch, reader);
+        }
+
+        return null;
+    }
+
+    /// <summary>Takes over the peer's safe timestamp once the entries that it depends on were passed on.</summary>
+    public void Resolve(bool onlyPrompt)
+    {
+        var before = ResolvedTs;
+        var newest = progress.Reached;
+        foreach (var state in (ReadOnlySpan<ReadState>)[_awaited ??= newest, newest])
+        {
+            if (state.AppliedIndex > AppliedIndex)
+                continue;
+            _awaited = null;
+            // The peer may not know yet that a merge has added keys, for which its timestamp doesn't hold.
+            if (state.AppliedIndex >= Region.MergeIndex)
+                ResolvedTs = Math.Max(ResolvedTs, state.SafeTs);
+        }
+
+        if (onlyPrompt && ResolvedTs == before)
+            return;
+        foreach (var subscription in _transactional.All)
+        {
+            if (!onlyPrompt || subscription.Options.IsPrompt)
+                subscription.Resolve(ResolvedTs);
+        }
+    }
+
+    /// <summary>Returns whether the resolved timestamp is needed, and has stood still since the last call.</summary>
+    public bool CheckStall()
+    {
+        var isStalled = _transactional.All.Count > 0 && ResolvedTs == _resolvedAtLastCheck;
+        _resolvedAtLastCheck = ResolvedTs;
+        return isStalled;
+    }
+
+    private void PublishCommit(PutRequest put, AppliedBatch batch, RowReader reader)
+    {
+        var commitTs = MvccKeys.TimestampOf(put.Key.Span);
+        var key = MvccKeys.RegionKeyOf(put.Key.Span);
+        _transactional.Find(key, _found);
+        // A record with a fence is an old commit, which a rollback has rewritten.
+        if (_found.Count == 0 || WriteRecord.Decode(put.Key.Span, put.Value.Span) is not { ChangesData: true, GcFence: null } record)
+            return;
+        _rows.Clear();
+        foreach (var subscription in _found)
+        {
+            if (!subscription.Lacks(batch) || !subscription.Wants(commitTs))
+                continue;
+            if (commitTs <= Region.GcSafePoint)
+                subscription.Stop(FeedErrors.Collected(Region.GcSafePoint));
+            else if (_rows.TryGetValue(subscription.Shape, out var row))
+                subscription.Add(row);
+            else
+                subscription.Add(_rows[subscription.Shape] = reader.Committed(key, commitTs, record, subscription.Shape));
+        }
+    }
+
+    private void PublishRaw(Request write, AppliedBatch batch, RowReader reader)
+    {
+        var key = (write.Put?.Key ?? write.Delete.Key).Span;
+        _raw.Find(key, _found);
+        _rows.Clear();
+        foreach (var subscription in _found)
+        {
+            if (!subscription.Lacks(batch))
+                continue;
+            if (!_rows.TryGetValue(subscription.Shape, out var row))
+            {
+                _rows[subscription.Shape] = row = write.Put is { } put
+                    ? reader.RawPut(key, reader.DecodeRaw(key, put.Value.Span), subscription.Shape)
+                    : reader.RawDelete(key);
+            }
+
+            subscription.Add(row);
+        }
+    }
+
+    private void PublishRange(DeleteRangeRequest range, bool isRaw, AppliedBatch batch, RowReader reader)
+    {
+        foreach (var subscription in (isRaw ? _raw : _transactional).All)
+        {
+            var (start, end) = (KeyRanges.MaxStart(range.StartKey, subscription.Start), KeyRanges.MinEnd(range.EndKey, subscription.End));
+            if (subscription.Lacks(batch) && subscription.TakesRanges && (isRaw || subscription.Wants(range.CommitTs))
+                && (end.IsEmpty || KeyRanges.Compare(start, end) < 0))
+                subscription.Add(reader.RangeDeleted(start, end, range.CommitTs));
+        }
+    }
+}

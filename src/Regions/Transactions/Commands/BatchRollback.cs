@@ -1,0 +1,29 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>Rolls back the client's own transaction on the given keys. A key on which it is already committed fails the request.</summary>
+internal sealed class BatchRollback(BatchRollbackRequest request) : TxnCommand
+{
+    private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+
+    public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override TxnDecision Decide(MvccReader reader, Region region)
+    {
+        var writes = new TxnWrites();
+        foreach (var key in _keys)
+        {
+            var record = KeyRollbacks.RollBackAny(reader, writes, key, request.StartVersion, isProtected: false);
+            if (record.Fate != TxnFate.Committed)
+                continue;
+            var error = KeyErrors.AlreadyCommitted(key, request.StartVersion, record);
+            return new TxnDecision.Answer(new BatchRollbackResponse { Error = error });
+        }
+
+        return new TxnDecision.Answer(new BatchRollbackResponse(), writes);
+    }
+}

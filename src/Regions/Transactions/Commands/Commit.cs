@@ -1,0 +1,26 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>The second phase of a two-phase commit. If one key cannot be committed, the request writes nothing.</summary>
+internal sealed class Commit(CommitRequest request) : TxnCommand
+{
+    private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+
+    public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override TxnDecision Decide(MvccReader reader, Region region)
+    {
+        var writes = new TxnWrites();
+        foreach (var key in _keys)
+        {
+            if (KeyCommits.Commit(reader, writes, key, request.StartVersion, request.CommitVersion) is { } error)
+                return new TxnDecision.Answer(new CommitResponse { Error = error });
+        }
+
+        return new TxnDecision.Answer(new CommitResponse { CommitVersion = request.CommitVersion }, writes);
+    }
+}

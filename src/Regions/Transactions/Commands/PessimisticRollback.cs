@@ -1,0 +1,42 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>
+/// Releases pessimistic locks of a statement. The transaction itself goes on, so no rollback record is left. A request without keys
+/// releases all pessimistic locks of the transaction in the region.
+/// </summary>
+internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : TxnCommand, ILockSweep
+{
+    private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+
+    public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override TxnDecision Decide(MvccReader reader, Region region)
+    {
+        if (_keys.Length == 0)
+            return new LockSweep(this).Decide(reader, region);
+        var writes = new TxnWrites();
+        foreach (var key in _keys)
+        {
+            if (reader.ReadLock(key.Span) is { } found && Covers(found))
+                writes.DeleteLock(key);
+        }
+
+        return new TxnDecision.Answer(new PessimisticRollbackResponse(), writes);
+    }
+
+    public bool Covers(LockRecord found) =>
+        found.Kind == LockKind.Pessimistic && found.StartTs == request.StartVersion && found.ForUpdateTs <= request.ForUpdateTs;
+
+    public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
+    {
+        writes.DeleteLock(key);
+        return null;
+    }
+
+    public IMessage Respond(KeyError? error) => new PessimisticRollbackResponse();
+}

@@ -1,0 +1,37 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>
+/// The first half of a flashback. The region stops accepting other requests, then every transaction that has a lock in the range is
+/// rolled back.
+/// </summary>
+internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request) : TxnCommand, ILockSweep
+{
+    public override IReadOnlyList<ByteString> Keys => [];
+
+    public (ByteString Start, ByteString End) Range { get; } = RequestKeys.RangeOf(request.StartKey, request.EndKey);
+
+    public override TxnDecision Decide(MvccReader reader, Region region)
+    {
+        if (region.FlashbackStartTs == request.StartTs)
+            return region.IsInFlashback ? new LockSweep(this).Decide(reader, region) : new TxnDecision.Answer(Respond(null));
+        return request.Version < region.GcSafePoint
+            ? new TxnDecision.Answer(new PrepareFlashbackToVersionResponse
+            { Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint) })
+            : new TxnDecision.SetFlashback(request.StartTs, new TxnDecision.Next(this));
+    }
+
+    public bool Covers(LockRecord found) => true;
+
+    public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
+    {
+        KeyRollbacks.RollBack(reader, writes, key, found);
+        return null;
+    }
+
+    public IMessage Respond(KeyError? error) => new PrepareFlashbackToVersionResponse();
+}

@@ -1,0 +1,186 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>
+/// The first phase of a two-phase commit: writes locks that carry the new values. Two faster ways need no second phase. An async commit is
+/// committed as soon as all of its locks are set, at the highest of their minimal commit timestamps. A one-phase commit, whose keys are all
+/// in this request, writes no locks at all. If neither is possible, the command falls back to two phases and answers with timestamps of 0.
+/// </summary>
+internal sealed class Prewrite : TxnCommand
+{
+    private readonly PrewriteRequest _request;
+
+    /// <summary>The keys in the order of the mutations.</summary>
+    private readonly ByteString[] _mutationKeys;
+    private readonly ByteString[] _keys;
+
+    public Prewrite(PrewriteRequest request)
+    {
+        _request = request;
+        _mutationKeys = new ByteString[request.Mutations.Count];
+        for (var i = 0; i < _mutationKeys.Length; i++)
+        {
+            var mutation = request.Mutations[i];
+            _mutationKeys[i] = RegionKeys.FromTxnKey(mutation.Key);
+            if (mutation.Op is Op.Insert or Op.CheckNotExists)
+                ReadTs = request.StartVersion;
+        }
+
+        _keys = RequestKeys.Sorted(_mutationKeys);
+    }
+
+    public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override ulong ReadTs { get; }
+
+    public override TxnDecision Decide(MvccReader reader, Region region)
+    {
+        var checks = new PrewriteChecks(_request, reader, _keys);
+        var plan = new Plan(_request);
+        List<KeyError>? locked = null;
+        KeyError? failedAssertion = null;
+        for (var i = 0; i < _mutationKeys.Length; i++)
+        {
+            var found = checks.Check(i, _mutationKeys[i]);
+            switch (found.Outcome)
+            {
+                case PrewriteOutcome.CanLock when _request.StartVersion < region.GcSafePoint:
+                    return Refuse(KeyErrors.BelowSafePoint(_request.StartVersion, region.GcSafePoint));
+                case PrewriteOutcome.CanLock:
+                    plan.Locks.Add(new PlannedLock(_mutationKeys[i], _request.Mutations[i], found.Lock!, found.ReplacesLock));
+                    break;
+                case PrewriteOutcome.Prewritten:
+                    plan.AddPrewritten(found.Lock!);
+                    break;
+                case PrewriteOutcome.Committed:
+                    return plan.Committed(found.CommitTs);
+                case PrewriteOutcome.Refused:
+                    return Refuse(found.Error!);
+                case PrewriteOutcome.Locked:
+                    (locked ??= []).Add(found.Error!);
+                    break;
+                case PrewriteOutcome.AssertionFailed:
+                    failedAssertion ??= found.Error;
+                    break;
+            }
+        }
+
+        if (failedAssertion is not null)
+            return Refuse(failedAssertion);
+        return locked is null ? plan.Decide() : new TxnDecision.Answer(new PrewriteResponse { Errors = { locked } });
+    }
+
+    private static TxnDecision.Answer Refuse(KeyError error) => new(new PrewriteResponse { Errors = { error } });
+
+    /// <param name="Lock">The lock as a two-phase commit writes it.</param>
+    /// <param name="ReplacesLock">The key has a pessimistic lock of the same transaction.</param>
+    private readonly record struct PlannedLock(ByteString Key, Mutation Mutation, LockRecord Lock, bool ReplacesLock);
+
+    /// <summary>Decides what to write when no key is in the way: a one-phase commit, an async commit, or the first of two phases.</summary>
+    private sealed class Plan(PrewriteRequest request)
+    {
+        private bool _isOnePhase = request.TryOnePc;
+        private bool _isAsync = request.UseAsyncCommit;
+        private ulong _minCommitTs = Math.Max(request.StartVersion, request.ForUpdateTs) + 1;
+
+        public List<PlannedLock> Locks { get; } = new(request.Mutations.Count);
+
+        /// <summary>Takes account of a key that an earlier attempt has prewritten, which limits how this one can commit.</summary>
+        public void AddPrewritten(LockRecord prewritten)
+        {
+            _isOnePhase = false;
+            _isAsync &= prewritten.UseAsyncCommit;
+            _minCommitTs = Math.Max(_minCommitTs, prewritten.MinCommitTs);
+        }
+
+        /// <summary>Answers a request whose transaction is already committed by an earlier attempt.</summary>
+        public TxnDecision.Answer Committed(ulong commitTs) => new(new PrewriteResponse
+        {
+            MinCommitTs = request.UseAsyncCommit ? commitTs : 0,
+            OnePcCommitTs = request.TryOnePc ? commitTs : 0,
+        });
+
+        public TxnDecision Decide()
+        {
+            if (!_isOnePhase && !_isAsync)
+                return TwoPhases();
+            foreach (var planned in Locks)
+                _minCommitTs = Math.Max(_minCommitTs, planned.Lock.MinCommitTs);
+            return Locks.Count == 0 ? Respond(null, _minCommitTs) : new TxnDecision.CommitAboveReads(ChooseCommitTs);
+        }
+
+        private TxnDecision.Answer ChooseCommitTs(ulong? highestReadTs)
+        {
+            if (highestReadTs is not { } readTs)
+                return TwoPhases();
+            var commitTs = Math.Max(_minCommitTs, readTs + 1);
+            if (request.MaxCommitTs != 0 && commitTs > request.MaxCommitTs)
+                return TwoPhases();
+            return Respond(_isOnePhase ? OnePhase(commitTs) : AsyncCommit(commitTs), commitTs);
+        }
+
+        private TxnDecision.Answer Respond(TxnWrites? writes, ulong commitTs)
+        {
+            var response = new PrewriteResponse();
+            if (_isOnePhase)
+                response.OnePcCommitTs = commitTs;
+            else
+                response.MinCommitTs = commitTs;
+            return new TxnDecision.Answer(response, writes, AsyncCommitTs: writes is null ? 0 : commitTs);
+        }
+
+        private TxnDecision.Answer TwoPhases()
+        {
+            var writes = new TxnWrites();
+            foreach (var planned in Locks)
+            {
+                PutLongValue(writes, planned);
+                writes.PutLock(planned.Key, planned.Lock);
+            }
+
+            return new TxnDecision.Answer(new PrewriteResponse(), writes);
+        }
+
+        private TxnWrites AsyncCommit(ulong minCommitTs)
+        {
+            var writes = new TxnWrites();
+            foreach (var planned in Locks)
+            {
+                PutLongValue(writes, planned);
+                writes.PutLock(planned.Key, planned.Lock with
+                {
+                    MinCommitTs = minCommitTs,
+                    UseAsyncCommit = true,
+                    Secondaries = planned.Mutation.Key.Equals(request.PrimaryLock) ? request.Secondaries : [],
+                });
+            }
+
+            return writes;
+        }
+
+        private TxnWrites OnePhase(ulong commitTs)
+        {
+            var writes = new TxnWrites();
+            foreach (var planned in Locks)
+            {
+                PutLongValue(writes, planned);
+                writes.PutWrite(planned.Key, commitTs, KeyCommits.RecordOf(planned.Lock, commitTs));
+                if (planned.ReplacesLock)
+                    writes.DeleteLock(planned.Key);
+            }
+
+            return writes;
+        }
+
+        private void PutLongValue(TxnWrites writes, PlannedLock planned)
+        {
+            if (planned.Lock is { Kind: LockKind.Put, ShortValue: null })
+                writes.PutValue(planned.Key, request.StartVersion, planned.Mutation.Value);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+using Google.Protobuf;
+using Google.Protobuf.Collections;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>Converts the keys of a request to region keys.</summary>
+internal static class RequestKeys
+{
+    public static ByteString[] Of(RepeatedField<ByteString> userKeys)
+    {
+        var keys = new ByteString[userKeys.Count];
+        for (var i = 0; i < keys.Length; i++)
+            keys[i] = RegionKeys.FromTxnKey(userKeys[i]);
+        return keys;
+    }
+
+    public static (ByteString Start, ByteString End) RangeOf(ByteString start, ByteString end) =>
+        (RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));
+
+    /// <summary>Returns the keys in ascending order without duplicates. Clients usually send them so: then it is the same array.</summary>
+    public static ByteString[] Sorted(ByteString[] keys)
+    {
+        var isSorted = true;
+        for (var i = 1; isSorted && i < keys.Length; i++)
+            isSorted = KeyRanges.Compare(keys[i - 1], keys[i]) < 0;
+        return isSorted ? keys : [.. keys.Distinct().Order(Comparer<ByteString>.Create(KeyRanges.Compare))];
+    }
+}

@@ -1,0 +1,65 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>
+/// Ends the locks of transactions whose outcome the client knows: on the listed keys, or, if the request lists none, in the whole region.
+/// </summary>
+internal sealed class ResolveLock : TxnCommand, ILockSweep
+{
+    private readonly ByteString[] _keys;
+
+    /// <summary>Commit timestamps by start timestamp; 0 means rolled back.</summary>
+    private readonly Dictionary<ulong, ulong> _outcomes = [];
+    private readonly ulong _startTs;
+
+    public ResolveLock(ResolveLockRequest request)
+    {
+        _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+        _startTs = request.StartVersion;
+        if (_startTs != 0)
+            _outcomes[_startTs] = request.CommitVersion;
+        else
+            foreach (var transaction in request.TxnInfos)
+                _outcomes[transaction.Txn] = transaction.Status;
+    }
+
+    public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override TxnDecision Decide(MvccReader reader, Region region)
+    {
+        if (_keys.Length == 0)
+            return new LockSweep(this).Decide(reader, region);
+        var writes = new TxnWrites();
+        foreach (var key in _keys)
+        {
+            if (End(reader, writes, key) is { } error)
+                return new TxnDecision.Answer(Respond(error));
+        }
+
+        return new TxnDecision.Answer(Respond(null), writes);
+    }
+
+    public bool Covers(LockRecord found) => _outcomes.ContainsKey(found.StartTs);
+
+    public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
+    {
+        if (_outcomes[found.StartTs] is not 0 and var commitTs)
+            return KeyCommits.Commit(reader, writes, key, found.StartTs, commitTs, isDecided: true);
+        KeyRollbacks.RollBack(reader, writes, key, found);
+        return null;
+    }
+
+    public IMessage Respond(KeyError? error) => new ResolveLockResponse { Error = error };
+
+    private KeyError? End(MvccReader reader, TxnWrites writes, ByteString key)
+    {
+        if (_outcomes[_startTs] is not 0 and var commitTs)
+            return KeyCommits.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
+        return KeyRollbacks.RollBackAny(reader, writes, key, _startTs, isProtected: false) is { Fate: TxnFate.Committed } record
+            ? KeyErrors.AlreadyCommitted(key, _startTs, record) : null;
+    }
+}

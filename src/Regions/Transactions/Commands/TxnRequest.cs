@@ -1,0 +1,124 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Commands;
+
+/// <summary>Runs a Percolator command in its region, step by step, and answers the client.</summary>
+internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, TimeSpan deadline, RequestScope scope)
+    : LatchedRequest(message.Context, deadline)
+{
+    private TxnCommand _command = command;
+    private TxnDecision? _decision;
+    private TxnCommand? _next;
+    private IMessage? _response;
+
+    public override IReadOnlyList<ByteString> Keys => _command.Keys;
+
+    // Only commands write transactional rows. Deletes of whole ranges ignore transactions.
+    public override bool MayConflictWithBlindWrites => false;
+
+    public override ulong ReadTs => _command.ReadTs;
+
+    // Garbage collection isn't quick even for a few keys: each can have any number of versions.
+    public override bool IsQuick => base.IsQuick && message is not GCRequest;
+
+    public override bool IsScan => base.IsScan || message is GCRequest;
+
+    public override bool AddsData => message is PrewriteRequest or PessimisticLockRequest or FlashbackToVersionRequest;
+
+    public override bool ClientWillRetry =>
+        _response is PessimisticLockResponse { Errors: [{ Conflict.Reason: WriteConflict.Types.Reason.PessimisticRetry }, ..] };
+
+    public override ulong ReleasingStartTs => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
+
+    public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        using var reader = new MvccReader(snapshot, MemoryLocks)
+        {
+            Bounds = Keys.Count > 0 ? (Keys[0], Keys[^1]) : null,
+            KnownWrites = KnownWrites,
+            KnownLocks = KnownLocks,
+        };
+        _decision = _command.Decide(reader, region);
+    }
+
+    public override Error? CheckOpen(Region region) => ImportFence.CheckOpen(region) ?? (message, _command) switch
+    {
+        // A new flashback may replace one that was abandoned.
+        (PrepareFlashbackToVersionRequest, PrepareFlashback) => null,
+        (PrepareFlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
+        // The flashback may have finished already, and its client repeats the request.
+        (FlashbackToVersionRequest m, Flashback { IsFirst: true }) when m.StartTs == region.FlashbackStartTs => null,
+        (FlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
+        _ => base.CheckOpen(region),
+    };
+
+    private static Error? CheckFlashback(Region region, ulong startTs) =>
+        region.IsInFlashback && region.FlashbackStartTs == startTs ? null
+            : RegionState.CheckFlashback(region, region.IsInFlashback ? 0 : RegionState.FlashbackFlag);
+
+    public override bool CommitsAboveReads => _decision is TxnDecision.CommitAboveReads;
+
+    public override LatchedStep Conclude(ulong? highestReadTs)
+    {
+        var decision = _decision is TxnDecision.CommitAboveReads timed ? timed.ChooseCommitTs(highestReadTs) : _decision;
+        if (decision is not TxnDecision.SetFlashback flashback)
+            return Conclude(decision);
+        Conclude(flashback.Then);
+        return new LatchedStep.SetFlashback(flashback.StartTs);
+    }
+
+    private LatchedStep Conclude(TxnDecision? decision)
+    {
+        switch (decision)
+        {
+            case TxnDecision.Answer answer:
+                _response = answer.Response;
+                return Write(answer.Writes) with { AsyncCommitTs = answer.AsyncCommitTs };
+            case TxnDecision.Next next:
+                _next = next.Command;
+                return Write(next.Writes);
+            case TxnDecision.WaitForLock wait:
+                _response = wait.Refusal;
+                _command = wait.Then;
+                return new LatchedStep.Wait(wait.Key, wait.StartTs, wait.Lock.StartTs, wait.Timeout);
+            default:
+                throw new InvalidOperationException($"{_command.GetType().Name} returned an unknown decision: {decision}");
+        }
+    }
+
+    public override bool HasNextStep()
+    {
+        if (_next is null)
+            return false;
+        (_command, _next) = (_next, null);
+        return true;
+    }
+
+    public override void Complete() => scope.Respond(_response!);
+
+    public override void Deadlocked(Deadlock deadlock)
+    {
+        var refusal = (IKeyErrorsResponse)Protocol.TikvResponses.ResponseTo(message);
+        refusal.Errors.Add(new KeyError { Deadlock = deadlock });
+        _response = refusal;
+    }
+
+    public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(message, error));
+
+    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(message, why));
+
+    private static LatchedStep.Write Write(TxnWrites? writes) => writes is null
+        ? new LatchedStep.Write([], 0)
+        : new LatchedStep.Write(writes.Mutations, writes.Bytes)
+        {
+            Unlocked = writes.Unlocked,
+            Locked = writes.Locked,
+            Pessimistic = writes.Pessimistic,
+            GcSafePoint = writes.GcSafePoint,
+        };
+}

@@ -1,0 +1,263 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Transactions.Reads;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Raw;
+
+namespace TiKvActors.Regions.Transactions.Raw;
+
+/// <summary>
+/// The base class of raw reads. It reads values without copying them, ignores expired ones by this store's clock,
+/// and limits the size of responses.
+/// </summary>
+internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, RequestScope scope) : ReadRequest(request.Context, deadline)
+{
+    protected RequestScope Scope => scope;
+
+    protected APIVersion Mode => scope.Mode;
+
+    public override (int Bytes, int Rows) Sent => scope.Sent;
+
+    /// <summary>
+    /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and would take the
+    /// response for complete.
+    /// </summary>
+    public override void FailRead(string why)
+    {
+        if (request is RawScanRequest or RawBatchScanRequest or RawBatchGetRequest)
+            Fail(RegionErrors.Other(why));
+        else
+            scope.Responder.Respond(scope.Fail(request, why));
+    }
+
+    /// <returns>The value and its remaining TTL; null if there is no value, or if it has expired.</returns>
+    protected (ByteString Value, ulong Ttl)? ReadLive(IDataSnapshot snapshot, ColumnFamily family, ByteString regionKey, long now)
+    {
+        var stored = snapshot.Get(family, regionKey.Span);
+        if (stored is null)
+            return null;
+        var value = RawValue.Decode(Mode, regionKey.Span, stored);
+        if (value.IsExpiredAt(now))
+            return null;
+        return (UnsafeByteOperations.UnsafeWrap(stored.AsMemory(0, value.UserValue.Length)), value.TtlAt(now));
+    }
+
+    protected ByteString RegionKey(ByteString requestKey) => RegionKeys.FromRawRequestKey(Mode, requestKey);
+
+    protected static Error? CheckKey(Region region, ByteString regionKey) =>
+        KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
+}
+
+internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+{
+    private readonly ByteString _key = RegionKeys.FromRawRequestKey(scope.Mode, request.Key);
+
+    public override bool IsScan => false;
+
+    public override bool IsQuick => true;
+
+    public override ByteString PickKey(Random random) => _key;
+
+    public override Error? CheckKeys(Region region) => CheckKey(region, _key);
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
+        Scope.Respond(live is { } found ? new RawGetResponse { Value = found.Value } : new RawGetResponse { NotFound = true });
+    }
+
+    public override void Fail(Error error) => Scope.Responder.Respond(new RawGetResponse { RegionError = error });
+}
+
+internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+{
+    private readonly ByteString _key = RegionKeys.FromRawRequestKey(scope.Mode, request.Key);
+
+    public override bool IsScan => false;
+
+    public override ByteString PickKey(Random random) => _key;
+
+    public override Error? CheckKeys(Region region) => CheckKey(region, _key);
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
+        Scope.Respond(live is { } found ? new RawGetKeyTTLResponse { Ttl = found.Ttl } : new RawGetKeyTTLResponse { NotFound = true });
+    }
+
+    public override void Fail(Error error) => Scope.Responder.Respond(new RawGetKeyTTLResponse { RegionError = error });
+}
+
+internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+{
+    /// <summary>Requests with more keys than this count as scans, so that they do not delay the readers that answer gets.</summary>
+    private const int ManyKeys = 256;
+
+    private readonly ByteString[] _keys = [.. request.Keys.Select(k => RegionKeys.FromRawRequestKey(scope.Mode, k))];
+
+    public override bool IsScan => _keys.Length > ManyKeys;
+
+    public override ByteString? PickKey(Random random) => _keys.Length == 0 ? null : _keys[random.Next(_keys.Length)];
+
+    public override Error? CheckKeys(Region region)
+    {
+        foreach (var key in _keys)
+        {
+            if (CheckKey(region, key) is { } error)
+                return error;
+        }
+
+        return null;
+    }
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var response = new RawBatchGetResponse();
+        var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
+        for (var i = 0; i < _keys.Length; i++)
+        {
+            if (ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixMilliseconds) is { } found
+                && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value })))
+                break;
+        }
+
+        Scope.Respond(response);
+    }
+
+    public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchGetResponse { RegionError = error });
+}
+
+internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+{
+    // These bounds are region keys. In a reverse scan, the start is the exclusive upper bound, and the end is the inclusive lower one.
+    private readonly ByteString _lower = RegionKeys.FromRawRequestKey(scope.Mode, request.Reverse ? request.EndKey : request.StartKey);
+    private readonly ByteString _upper = RegionKeys.FromRawRequestKey(scope.Mode, request.Reverse ? request.StartKey : request.EndKey);
+
+    public override bool IsScan => true;
+
+    public override ByteString PickKey(Random random) => request.Reverse ? _upper : _lower;
+
+    public override Error? CheckKeys(Region region) => RowScan.CheckStart(region, request.Reverse ? _upper : _lower, request.Reverse);
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var scan = new RowScan(
+            snapshot, Mode, RawKeys.Family(request.Cf), region, _lower, _upper, request.Reverse, request.KeyOnly, Deadline, clock);
+        var response = new RawScanResponse();
+        var left = Scope.MaxResponseBytes;
+        scan.Run((int)request.Limit, response.Kvs, ref left, Scope);
+        if (scan.IsExpired)
+        {
+            Fail(RegionErrors.DeadlineExceeded());
+            return;
+        }
+
+        if (scan.IsCutShort && response.Kvs.Count == 0)
+        {
+            // Not even one row fits. Return an error, because the scan would never make progress.
+            Scope.Responder.Respond(Scope.Fail(
+                request,
+                $"a row of {scan.NextRowBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
+                    + "bytes: raise max_response_bytes"));
+            return;
+        }
+
+        if (scan.IsCutShort)
+            response.ResumeKey = scan.ResumeKey;
+        Scope.Respond(response);
+    }
+
+    public override void Fail(Error error) => Scope.Responder.Respond(new RawScanResponse { RegionError = error });
+}
+
+/// <summary>Scans several ranges. Each range is limited to the region. It is an error if a range begins outside of the region.</summary>
+internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+{
+    public override bool IsScan => true;
+
+    public override Error? CheckKeys(Region region)
+    {
+        foreach (var range in request.Ranges)
+        {
+            if (RowScan.CheckStart(region, RegionKey(range.StartKey), request.Reverse) is { } error)
+                return error;
+        }
+
+        return null;
+    }
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var response = new RawBatchScanResponse();
+        var left = Scope.MaxResponseBytes;
+        foreach (var range in request.Ranges)
+        {
+            var (lower, upper) = request.Reverse ? (range.EndKey, range.StartKey) : (range.StartKey, range.EndKey);
+            var scan = new RowScan(
+                snapshot, Mode, RawKeys.Family(request.Cf), region, RegionKey(lower), RegionKey(upper), request.Reverse, request.KeyOnly,
+                Deadline, clock);
+            scan.Run((int)request.EachLimit, response.Kvs, ref left, Scope);
+            if (scan.IsExpired)
+            {
+                Fail(RegionErrors.DeadlineExceeded());
+                return;
+            }
+
+            if (scan.IsCutShort)
+            {
+                // This response has no field for the key at which the scan should continue.
+                Scope.Responder.Respond(Scope.Fail(
+                    request,
+                    $"the rows do not fit into a response of {Scope.MaxResponseBytes} bytes: scan fewer ranges or rows, "
+                        + "or raise max_response_bytes"));
+                return;
+            }
+        }
+
+        Scope.Respond(response);
+    }
+
+    public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchScanResponse { RegionError = error });
+}
+
+internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+{
+    public override bool IsScan => true;
+
+    public override Error? CheckKeys(Region region)
+    {
+        foreach (var range in request.Ranges)
+        {
+            if (RowScan.CheckStart(region, RegionKey(range.StartKey), isReverse: false) is { } error)
+                return error;
+        }
+
+        return null;
+    }
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var sum = new RangeChecksum();
+        foreach (var range in request.Ranges)
+        {
+            var scan = new RowScan(
+                snapshot, Mode, ColumnFamily.Default, region, RegionKey(range.StartKey), RegionKey(range.EndKey), isReverse: false,
+                keyOnly: false, Deadline, clock);
+            scan.Sum(ref sum);
+            if (scan.IsExpired)
+            {
+                Fail(RegionErrors.DeadlineExceeded());
+                return;
+            }
+        }
+
+        Scope.Respond(new RawChecksumResponse { Checksum = sum.Crc64Xor, TotalKvs = sum.TotalKvs, TotalBytes = sum.TotalBytes });
+    }
+
+    public override void Fail(Error error) => Scope.Responder.Respond(new RawChecksumResponse { RegionError = error });
+}

@@ -1,0 +1,148 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Raw;
+
+namespace TiKvActors.Regions.Transactions.Raw;
+
+/// <summary>
+/// A raw put, delete or range delete. It contains the mutations in the form in which the engine stores them.
+/// </summary>
+internal sealed class RawWrite : WriteRequest
+{
+    /// <summary>The estimated size of a mutation in a log entry, in addition to its key and value.</summary>
+    private const int MutationOverheadBytes = 24;
+
+    private readonly RequestScope _scope;
+    private readonly IMessage _request;
+    private readonly IMessage _success;
+
+    /// <param name="success">The response to send when the mutations are certain to be applied.</param>
+    public RawWrite(IRegionRequest request, IMessage success, TimeSpan deadline, RequestScope scope, IReadOnlyList<Request> mutations)
+        : base(request.Context, deadline)
+    {
+        _scope = scope;
+        _request = request;
+        _success = success;
+        Mutations = mutations;
+        var bytes = 0;
+        foreach (var mutation in mutations)
+            bytes += (mutation.Put?.Key.Length ?? mutation.Delete?.Key.Length ?? 0) + (mutation.Put?.Value.Length ?? 0);
+        // Do not count the overhead of a single mutation: a log entry may exceed the limit by that much.
+        Bytes = bytes + (Math.Max(0, mutations.Count - 1) * MutationOverheadBytes);
+    }
+
+    public override IReadOnlyList<Request> Mutations { get; }
+
+    public override int Bytes { get; }
+
+    public override void Succeed() => _scope.Responder.Respond(_success);
+
+    public override void Fail(Error error) => _scope.Responder.Respond(RequestScope.Fail(_request, error));
+
+    /// <param name="ttl">
+    /// The time to live in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here, before the proposal, so
+    /// that all replicas store the same time.
+    /// </param>
+    /// <param name="now">Milliseconds since 1970 UTC.</param>
+    public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, long now) => new()
+    {
+        CmdType = CmdType.Put,
+        Put = new PutRequest
+        {
+            Cf = cf,
+            Key = RegionKeys.FromRawRequestKey(mode, key),
+            Value = UnsafeByteOperations.UnsafeWrap(RawValue.Encode(mode, value.Span, RawValue.ExpiryAfter(ttl, now))),
+        },
+    };
+
+    public static Request Delete(APIVersion mode, string cf, ByteString key) => new()
+    {
+        CmdType = CmdType.Delete,
+        Delete = new DeleteRequest { Cf = cf, Key = RegionKeys.FromRawRequestKey(mode, key) },
+    };
+
+    public static Request DeleteRange(APIVersion mode, string cf, ByteString start, ByteString end) => new()
+    {
+        CmdType = CmdType.DeleteRange,
+        DeleteRange = new Protocol.RaftCmdpb.DeleteRangeRequest
+        {
+            Cf = cf,
+            StartKey = RegionKeys.FromRawRequestKey(mode, start),
+            EndKey = RegionKeys.FromRawRequestKey(mode, end)
+        },
+    };
+}
+
+internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline, RequestScope scope)
+    : LatchedRequest(request.Context, deadline)
+{
+    private readonly ByteString[] _keys = [RegionKeys.FromRawRequestKey(scope.Mode, request.Key)];
+    private ByteString? _current;
+    private bool _matches;
+    private long _now;
+
+    public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override bool MayConflictWithBlindWrites => true;
+
+    public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        _now = clock.UnixMilliseconds;
+        if (snapshot.Get(RawKeys.Family(request.Cf), _keys[0].Span) is { } stored)
+        {
+            var value = RawValue.Decode(scope.Mode, _keys[0].Span, stored);
+            _current = value.IsExpiredAt(_now) ? null : ByteString.CopyFrom(value.UserValue);
+        }
+
+        _matches = request.PreviousNotExist ? _current is null : _current is not null && _current.Equals(request.PreviousValue);
+    }
+
+    public override LatchedStep Conclude(ulong? highestReadTs)
+    {
+        if (!_matches)
+            return new LatchedStep.Write([], 0);
+        return request.Delete
+            ? new LatchedStep.Write([RawWrite.Delete(scope.Mode, request.Cf, request.Key)], _keys[0].Length)
+            : new LatchedStep.Write(
+                [RawWrite.Put(scope.Mode, request.Cf, request.Key, request.Value, request.Ttl, _now)],
+                _keys[0].Length + request.Value.Length);
+    }
+
+    public override void Complete() => scope.Respond(new RawCASResponse
+    {
+        Succeed = _matches,
+        PreviousNotExist = _current is null,
+        PreviousValue = _current ?? ByteString.Empty,
+    });
+
+    public override void Fail(Error error) => scope.Responder.Respond(new RawCASResponse { RegionError = error });
+
+    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
+}
+
+internal sealed class RawSplit(SplitRegionRequest request, IReadOnlyList<ByteString> splitKeys, TimeSpan deadline, RequestScope scope)
+    : Regions.SplitRequest(request.Context, deadline)
+{
+    public override IReadOnlyList<ByteString> SplitKeys => splitKeys;
+
+    public override void Succeed(IReadOnlyList<Region> regions)
+    {
+        var response = new SplitRegionResponse { Regions = { regions } };
+        if (regions.Count == 2)
+        {
+#pragma warning disable CS0612 // Old clients read these.
+            response.Left = regions[0];
+            response.Right = regions[1];
+#pragma warning restore CS0612
+        }
+
+        scope.Responder.Respond(response);
+    }
+
+    public override void Fail(Error error) => scope.Responder.Respond(new SplitRegionResponse { RegionError = error });
+}

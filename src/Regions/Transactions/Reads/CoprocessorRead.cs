@@ -1,0 +1,234 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Coprocessorpb;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Coprocessor.Jobs;
+using TiKvActors.Regions.Coprocessor.Types;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+/// <summary>
+/// Scans ranges for TiDB, and passes their pairs to a <see cref="Job"/>. It works in slices of a few milliseconds, between which the reader
+/// serves other scans.
+/// </summary>
+internal sealed class CoprocessorRead : SnapshotRead
+{
+    /// <summary>A page ends when its job keeps this much.</summary>
+    private const int PageBytes = 4 << 20;
+
+    /// <summary>A page with this many pairs ends before a lock or when its time is up, so that they need not be read again.</summary>
+    private const int PairsWorthKeeping = 1024;
+
+    private const int KeysBetweenClockReadings = 16;
+    private const int ReservationBytes = 4 << 10;
+
+    /// <summary>The memory of a parsed and compiled plan, for each byte of it.</summary>
+    private const int PlanExpansion = 16;
+
+    private static readonly TimeSpan _sliceTime = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>Scans share the readers evenly. Without this limit, many long scans would all miss their deadlines together.</summary>
+    private static readonly TimeSpan _pageTime = TimeSpan.FromSeconds(2);
+
+    private readonly Request _request;
+    private readonly int _keyspaceBytes;
+
+    /// <summary>The smallest range around all ranges, in region keys; null if there are none.</summary>
+    private readonly (ByteString Start, ByteString End)? _bounds;
+
+    /// <summary>The ranges in region keys, in the order of the scan. The current one shrinks at the end of a slice.</summary>
+    private readonly List<(ByteString Start, ByteString End)> _ranges;
+    private readonly ScanDetailV2 _scanned = new();
+    private readonly Response _response = new();
+    private Job? _job;
+    private int _current;
+    private byte[] _keyBuffer = [];
+    private long _reservedBytes;
+    private TimeSpan _elapsed;
+    private TimeSpan? _firstSliceAt;
+    private bool _isPageTimeUp;
+
+    public CoprocessorRead(Request request, TimeSpan deadline, RequestScope scope)
+        : base(request, request.StartTs, deadline, scope)
+    {
+        (_request, _keyspaceBytes) = (request, request.Context.ApiVersion == APIVersion.V2 ? TxnKeys.PrefixBytes : 0);
+        var keys = new TxnKeys(request.Context, scope.Mode);
+        _ranges = [.. RangesOf(request).SelectMany(r => keys.PartsOf(RegionKeys.FromTxnKey(r.Start), RegionKeys.FromTxnKey(r.End)))];
+        _bounds = _ranges.Count == 0 ? null : _ranges.Aggregate((a, b) => (
+            KeyRanges.Compare(a.Start, b.Start) < 0 ? a.Start : b.Start,
+            RegionKeys.CompareEnds(a.End.Span, b.End.Span) > 0 ? a.End : b.End));
+    }
+
+    private enum Outcome
+    {
+        Continue,
+        SliceIsOver,
+        ScanIsOver,
+
+        /// <summary>The response has an error, or there is no memory for it.</summary>
+        Failed,
+    }
+
+    public override bool IsScan => true;
+
+    public override bool IsBackground => _request.Tp != Job.DagType;
+
+    /// <summary>Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.</summary>
+    public static string? Check(Request request, TxnKeys keys) => request.StartTs == 0 ? "the request has no start_ts"
+        : RangesOf(request).Select(range => keys.CheckKeyspace(range.Start, range.End)).FirstOrDefault(refusal => refusal is not null);
+
+    public override ByteString? PickKey(Random random) => _bounds?.Start;
+
+    public override bool Covers(ByteString key) => _bounds is var (start, end) && RegionKeys.Contains(start.Span, end.Span, key.Span);
+
+    public override Error? CheckKeys(Region region) => _bounds is not var (start, end) ? null
+        : CheckKey(region, start) ?? (KeyRanges.ContainsAsEnd(region, end) ? null : RegionErrors.KeyNotInRegion(end, region));
+
+    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var began = clock.Now;
+        _firstSliceAt ??= began;
+        _isPageTimeUp = began - _firstSliceAt >= _pageTime;
+        try
+        {
+            var outcome = _job is null && !TryStart() ? Outcome.Failed : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
+            _elapsed += clock.Now - began;
+            HasNextSlice = outcome == Outcome.SliceIsOver;
+            if (HasNextSlice)
+                return;
+            if (outcome != Outcome.Failed)
+                _response.Data = _job!.Finish(_elapsed);
+        }
+        catch (SqlException e)
+        {
+            _response.Data = Job.ResultOf(e);
+        }
+        catch (RefusalException e)
+        {
+            _response.OtherError = e.Message;
+        }
+
+        var time = new TimeDetailV2 { ProcessWallTimeNs = (ulong)_elapsed.TotalNanoseconds };
+        _response.ExecDetailsV2 = new ExecDetailsV2 { ScanDetailV2 = _scanned, TimeDetailV2 = time };
+        Scope.Respond(_response);
+    }
+
+    private static IEnumerable<Protocol.Coprocessorpb.KeyRange> RangesOf(Request request) =>
+        request.Ranges.Where(range => range.End.IsEmpty || KeyRanges.Compare(range.Start, range.End) < 0);
+
+    private bool TryStart()
+    {
+        if (!Scope.TryReserveRow(int.CreateSaturating((long)PlanExpansion * _request.Data.Length)))
+            return false;
+        _job = Job.Create(_request.Tp, _request.Data, seed: (_request.StartTs + Context.RegionId).GetHashCode());
+        if (_job.IsDescending)
+            _ranges.Reverse();
+        return true;
+    }
+
+    private Outcome RunSlice(IDataSnapshot snapshot, Region region, Func<bool> isTimeUp)
+    {
+        using var points = new MvccReader(snapshot);
+        var appliedIndex = snapshot.ReadApplyState(region.Id)?.AppliedIndex ?? 0;
+        while (_current < _ranges.Count)
+        {
+            var (start, end) = _ranges[_current];
+            var outcome = IsOneKey(start, end) ? Get(points, start) : Scan(snapshot, appliedIndex, isTimeUp);
+            if (outcome is Outcome.Failed or Outcome.SliceIsOver)
+                return outcome;
+            _current = outcome == Outcome.ScanIsOver ? _ranges.Count : _current + 1;
+            if (isTimeUp())
+                return Outcome.SliceIsOver;
+        }
+
+        while (_job!.Drain())
+        {
+            if (!TryReserve(_job.MemoryBytes))
+                return Outcome.Failed;
+            if (isTimeUp())
+                return Outcome.SliceIsOver;
+        }
+
+        return Outcome.ScanIsOver;
+    }
+
+    /// <summary>Recognizes the rows that TiDB has found in an index. A get is much cheaper than a scan of one key.</summary>
+    private bool IsOneKey(ByteString start, ByteString end) =>
+        _job!.KeyBytes > 0 && !start.IsEmpty && start.Length == end.Length && Decode(start.Span) is var key
+        && key.Length == _keyspaceBytes + _job.KeyBytes && KeyRanges.EndOfPrefix(key.Span).SequenceEqual(Decode(end.Span).Span);
+
+    private Outcome Get(MvccReader reader, ByteString key)
+    {
+        _scanned.TotalVersions++;
+        return reader.Read(key.Span, View) is not { Value: null, Error: null } and var row ? Take(key.Span, row) : Outcome.Continue;
+    }
+
+    private Outcome Scan(IDataSnapshot snapshot, ulong appliedIndex, Func<bool> isTimeUp)
+    {
+        var (start, end) = _ranges[_current];
+        var expected = Math.Min(_job!.ExpectedPairs, _request.PagingSize == 0 ? ulong.MaxValue : _request.PagingSize + 1);
+        using var scanner = new SnapshotScanner(
+            snapshot, View, start.Span, end.Span, _job.IsDescending, !_job.NeedsValues, !Context.NotFillCache,
+            uint.CreateSaturating(expected), Cleared, appliedIndex);
+        while (scanner.MoveNext(maxKeys: 1) is var isAtRow and not false)
+        {
+            _scanned.TotalVersions++;
+            if (isAtRow == true && Take(scanner.Key, scanner.Row) is not Outcome.Continue and var outcome)
+                return outcome;
+            if (scanner.KeysPassed % KeysBetweenClockReadings != 0 || !isTimeUp())
+                continue;
+            _ranges[_current] =
+                _job.IsDescending ? (start, ByteString.CopyFrom(scanner.Key)) : (ByteString.CopyFrom(MvccKeys.EndOf(scanner.Key)), end);
+            return Outcome.SliceIsOver;
+        }
+
+        return Outcome.Continue;
+    }
+
+    private Outcome Take(ReadOnlySpan<byte> regionKey, SnapshotRow row)
+    {
+        var key = Decode(regionKey);
+        if (_request.PagingSize > 0 && ((ulong)_job!.ResultRows >= _request.PagingSize || _reservedBytes >= PageBytes
+            || ((row.Error is not null || _isPageTimeUp) && _scanned.ProcessedVersions >= PairsWorthKeeping)))
+        {
+            // This key begins the next page.
+            _response.Range = _job.IsDescending
+                ? new() { Start = ByteString.CopyFrom([.. key.Span, 0]), End = _request.Ranges[^1].End }
+                : new() { Start = _request.Ranges[0].Start, End = ByteString.CopyFrom(key.Span) };
+            return Outcome.ScanIsOver;
+        }
+
+        if (row.Error is { } error)
+        {
+            // TiDB recognizes a conflict by these two words, and repeats the statement with a new timestamp.
+            (_response.Locked, _response.OtherError) = (error.Locked, error.Locked is null ? $"write conflict: {error.Retryable}" : "");
+            return Outcome.Failed;
+        }
+
+        _scanned.ProcessedVersions++;
+        var wantsMore = _job!.Add(key[_keyspaceBytes..], row.Value!.Memory);
+        return !TryReserve(_job.MemoryBytes) ? Outcome.Failed : wantsMore ? Outcome.Continue : Outcome.ScanIsOver;
+    }
+
+    /// <returns>The client's key, which is valid until the next call.</returns>
+    private ReadOnlyMemory<byte> Decode(ReadOnlySpan<byte> regionKey)
+    {
+        if (_keyBuffer.Length < regionKey.Length)
+            _keyBuffer = new byte[2 * regionKey.Length];
+        return Memcomparable.Decode(regionKey, _keyBuffer);
+    }
+
+    private bool TryReserve(long totalBytes)
+    {
+        var more = totalBytes - _reservedBytes;
+        if (more < ReservationBytes)
+            return true;
+        _reservedBytes = totalBytes;
+        return Scope.TryReserveRow((int)more);
+    }
+}

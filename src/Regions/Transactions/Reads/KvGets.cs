@@ -1,0 +1,83 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope scope)
+    : SnapshotRead(request, request.Version, deadline, scope, request.NeedCommitTs)
+{
+    private readonly ByteString _key = RegionKeys.FromTxnKey(request.Key);
+
+    public override bool IsScan => false;
+
+    public override bool IsQuick => true;
+
+    public override ByteString PickKey(Random random) => _key;
+
+    public override bool Covers(ByteString regionKey) => regionKey.Equals(_key);
+
+    public override Error? CheckKeys(Region region) => CheckKey(region, _key);
+
+    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        using var reader = new MvccReader(snapshot) { Bounds = (_key, _key) };
+        var row = reader.Read(_key.Span, View);
+        Scope.Respond(row switch
+        {
+            { Error: { } error } => new GetResponse { Error = error },
+            { Value: { } value } => new GetResponse { Value = value, CommitTs = request.NeedCommitTs ? row.CommitTs : 0 },
+            _ => new GetResponse { NotFound = true },
+        });
+    }
+}
+
+internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, RequestScope scope)
+    : SnapshotRead(request, request.Version, deadline, scope, request.NeedCommitTs)
+{
+    /// <summary>A request for more keys than this counts as a scan, so that it doesn't delay the readers that answer gets.</summary>
+    private const int ManyKeys = 256;
+
+    private readonly ByteString[] _keys = [.. request.Keys.Select(RegionKeys.FromTxnKey)];
+
+    public override bool IsScan => _keys.Length > ManyKeys;
+
+    public override ByteString? PickKey(Random random) => _keys.Length == 0 ? null : _keys[random.Next(_keys.Length)];
+
+    public override bool Covers(ByteString regionKey) => _keys.AsSpan().Contains(regionKey);
+
+    public override Error? CheckKeys(Region region)
+    {
+        foreach (var key in _keys)
+        {
+            if (CheckKey(region, key) is { } error)
+                return error;
+        }
+
+        return null;
+    }
+
+    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var response = new BatchGetResponse();
+        var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
+        using var reader = new MvccReader(snapshot);
+        for (var i = 0; i < _keys.Length; i++)
+        {
+            var row = reader.Read(_keys[i].Span, View);
+            if (row is { Error: null, Value: null })
+                continue;
+            var pair = row.Error is not null
+                ? new KvPair { Key = request.Keys[i], Error = row.Error }
+                : new KvPair { Key = request.Keys[i], Value = row.Value, CommitTs = request.NeedCommitTs ? row.CommitTs : 0 };
+            if (!Scope.TryReserveRow(pairs.Add(pair)))
+                break;
+        }
+
+        Scope.Respond(response);
+    }
+}

@@ -1,0 +1,108 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+/// <summary>
+/// Scans transactional rows. A locked key becomes a pair with an error, and the scan goes on behind it. A write conflict (isolation level
+/// RCCheckTS) ends the scan.
+/// </summary>
+internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScope scope)
+    : SnapshotRead(request, request.Version, deadline, scope)
+{
+    private const int KeysBetweenClockReadings = 256;
+
+    // A reverse scan's start is its exclusive upper bound, its end the inclusive lower one.
+    private readonly ByteString _first = RegionKeys.FromTxnKey(request.StartKey);
+    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(request.Context, scope.Mode).PartsOf(
+        RegionKeys.FromTxnKey(request.Reverse ? request.EndKey : request.StartKey),
+        RegionKeys.FromTxnKey(request.Reverse ? request.StartKey : request.EndKey));
+
+    public override bool IsScan => true;
+
+    public override ByteString PickKey(Random random) => _first;
+
+    public override bool Covers(ByteString regionKey) =>
+        _parts.Any(p => RegionKeys.Contains(p.Start.Span, p.End.Span, regionKey.Span));
+
+    public override Error? CheckKeys(Region region) => RowScan.CheckStart(region, _first, request.Reverse);
+
+    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var response = new ScanResponse();
+        var page = new ScanPage(response.Pairs, Scope.MaxResponseBytes, request.Reverse);
+        var isComplete = true;
+        var appliedIndex = snapshot.ReadApplyState(region.Id)?.AppliedIndex ?? 0;
+        foreach (var (start, end) in request.Reverse ? _parts.Reverse() : _parts)
+        {
+            using var scanner = new SnapshotScanner(
+                snapshot, View, KeyRanges.MaxStart(start, region.StartKey).Span, KeyRanges.MinEnd(end, region.EndKey).Span, request.Reverse,
+                request.KeyOnly, !Context.NotFillCache, request.Limit - (uint)page.Count, Cleared, appliedIndex);
+            isComplete = Fill(page, scanner, clock);
+            if (!isComplete)
+                break;
+        }
+
+        if (!isComplete && page.ResumeKey is null)
+            return;
+        if (page is { ResumeKey: not null, Count: 0 })
+        {
+            // Not even one row fits. Fail: the client could repeat the scan forever without getting any further.
+            FailRead(
+                $"a row of {page.RefusedBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
+                    + "bytes: raise max_response_bytes");
+            return;
+        }
+
+        response.ResumeKey = page.ResumeKey ?? ByteString.Empty;
+        Scope.Respond(response);
+    }
+
+    /// <returns>False if the scan ends here, because the page is full or the request has failed.</returns>
+    private bool Fill(ScanPage page, SnapshotScanner scanner, MonotonicClock clock)
+    {
+        var values = 0L;
+        var nextClockReading = (long)KeysBetweenClockReadings;
+        while (page.Count < request.Limit && scanner.MoveNext(KeysBetweenClockReadings) is var isAtRow and not false)
+        {
+            if (scanner.KeysPassed >= nextClockReading)
+            {
+                nextClockReading = scanner.KeysPassed + KeysBetweenClockReadings;
+                if (clock.Now >= Deadline)
+                {
+                    Fail(RegionErrors.DeadlineExceeded());
+                    return false;
+                }
+            }
+
+            if (isAtRow is null)
+                continue;
+            var row = scanner.Row;
+            if (row.Error is { Locked: null })
+            {
+                FailKey(row.Error);
+                return false;
+            }
+
+            if (row.Error is null && request.SampleStep > 1 && values++ % request.SampleStep != 0)
+                continue;
+            var pair = new KvPair { Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(scanner.Key)) };
+            if (row.Error is not null)
+                pair.Error = row.Error;
+            else
+                pair.Value = row.Value;
+            if (!page.TryAdd(pair))
+                return false;
+            if (!Scope.TryReserveRow(pair.CalculateSize()))
+                break;
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,78 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+/// <summary>
+/// Returns locks of all kinds that were set up to a timestamp, in key order. The client resolves them and relies on having seen all of
+/// them, so the request fails if they don't fit the response.
+/// </summary>
+internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope) : TxnRead(request, deadline, scope)
+{
+    private const int LocksBetweenClockReadings = 256;
+
+    private readonly ByteString _start = RegionKeys.FromTxnKey(request.StartKey);
+    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = request.AllKeyspaces
+        ? [(RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey))]
+        : new TxnKeys(request.Context, scope.Mode).PartsOf(
+            RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey));
+
+    public override bool IsScan => true;
+
+    /// <summary>After the scan, transactions whose locks it has not seen can commit only above this timestamp.</summary>
+    public override ulong ReadTs => request.MaxVersion;
+
+    public override bool Covers(ByteString regionKey) =>
+        _parts.Any(p => RegionKeys.Contains(p.Start.Span, p.End.Span, regionKey.Span));
+
+    public override Error? CheckKeys(Region region) =>
+        request.AllKeyspaces && _start.IsEmpty ? null : RowScan.CheckStart(region, _start, isReverse: false);
+
+    /// <summary>Also accepts the scan during an import, which looks for locks itself, and must not hold up garbage collection.</summary>
+    public override Error? CheckOpen(Region region) => region.IsImporting ? null : base.CheckOpen(region);
+
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var response = new ScanLockResponse();
+        var left = Scope.MaxResponseBytes;
+        var passed = 0;
+        using var reader = new MvccReader(snapshot, MemoryLocks);
+        foreach (var (start, end) in _parts)
+        {
+            foreach (var (key, found) in reader.ReadLocks(KeyRanges.MaxStart(start, region.StartKey), KeyRanges.MinEnd(end, region.EndKey)))
+            {
+                if (++passed % LocksBetweenClockReadings == 0 && clock.Now >= Deadline)
+                {
+                    Fail(RegionErrors.DeadlineExceeded());
+                    return;
+                }
+
+                if (found.StartTs > request.MaxVersion)
+                    continue;
+                var info = found.ToLockInfo(key.Span);
+                left -= info.CalculateSize() + RequestScope.PairOverheadBytes;
+                if (left < 0)
+                {
+                    FailRead($"{response.Locks.Count + 1} locks do not fit into a response of {Scope.MaxResponseBytes} bytes: "
+                        + "set a lower limit, or raise max_response_bytes");
+                    return;
+                }
+
+                response.Locks.Add(info);
+                if (!Scope.TryReserveRow(info.CalculateSize()) || response.Locks.Count == request.Limit)
+                {
+                    Scope.Respond(response);
+                    return;
+                }
+            }
+        }
+
+        Scope.Respond(response);
+    }
+}

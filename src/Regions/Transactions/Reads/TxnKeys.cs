@@ -1,0 +1,141 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+/// <summary>
+/// Checks which keys a transactional request may use. A request of API V2 may use the keys that begin with 'x' and its keyspace. A request
+/// of V1 may use all keys; in a cluster of mode v2, however, keys that begin with 'r' or 'x' belong to V2. Each check returns null if the
+/// request is valid. Otherwise it returns a sentence that names the input and the limit.
+/// </summary>
+internal readonly struct TxnKeys
+{
+    public const int PrefixBytes = 4;
+
+    private const byte TxnPrefix = TxnKeySpace.TxnPrefix;
+
+    // The ranges that requests of V1 may use in a cluster of mode v2, in region keys.
+    private static readonly (ByteString Start, ByteString End)[] BesideV2 =
+        [(ByteString.Empty, RegionKeyOf('r')), (RegionKeyOf('s'), RegionKeyOf('x')), (RegionKeyOf('y'), ByteString.Empty)];
+
+    private readonly APIVersion _cluster;
+    private readonly APIVersion _request;
+
+    /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
+    public TxnKeys(Context? context, APIVersion cluster)
+    {
+        _cluster = cluster;
+        _request = context?.ApiVersion ?? cluster;
+    }
+
+    private bool HasKeyspacePrefix => _request == APIVersion.V2;
+
+    private bool IsV1InV2Cluster => _request == APIVersion.V1 && _cluster == APIVersion.V2;
+
+    /// <summary>Checks the API mode of the request. The other checks assume that it is valid.</summary>
+    public string? CheckMode()
+    {
+        if (_cluster == APIVersion.V1Ttl)
+            return "a cluster of API mode v1ttl does not support transactions: use a cluster of API mode v2 (the default) or v1";
+        if (_request == APIVersion.V1 || (_request == APIVersion.V2 && _cluster == APIVersion.V2))
+            return null;
+        return $"the request has API mode {Name(_request)}, but the cluster runs {Name(_cluster)}: set context.api_version to V1"
+            + (_cluster == APIVersion.V2 ? " or V2" : ", and send keys without the keyspace's prefix");
+    }
+
+    public string? CheckKey(ByteString key) => CheckPrefix(key) ?? RequestLimits.CheckKey(UserKey(key));
+
+    public string? CheckEntry(ByteString key, long valueBytes) => CheckPrefix(key) ?? RequestLimits.CheckEntry(UserKey(key), valueBytes);
+
+    /// <summary>
+    /// Checks the range [start, end). An empty end means no limit. In V2, both bounds must belong to the same keyspace, or the end is where
+    /// the next keyspace begins.
+    /// </summary>
+    public string? CheckRange(ByteString start, ByteString end)
+    {
+        if (CheckKeyspace(start, end) is { } refusal)
+            return refusal;
+        // A bound may be one byte longer than a key, because a scan continues from the successor of the last key that it found.
+        var longest = RequestLimits.MaxKeyBytes + 1 + (HasKeyspacePrefix ? PrefixBytes : 0);
+        foreach (var bound in (ReadOnlySpan<ByteString>)[start, end])
+        {
+            if (bound.Length > longest)
+                return $"max key size exceeded: bound {KeyText.Brief(bound.Span)} has {bound.Length} bytes, the limit is {longest}";
+        }
+
+        return end.IsEmpty || KeyRanges.Compare(start, end) <= 0
+            ? null
+            : $"inverted range: start {KeyText.Brief(start.Span)} is greater than end {KeyText.Brief(end.Span)}";
+    }
+
+    /// <summary>Checks only that a range is within one keyspace.</summary>
+    public string? CheckKeyspace(ByteString start, ByteString end) => !HasKeyspacePrefix || IsWithinKeyspace(start, end) ? null
+        : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is not within one keyspace: "
+            + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
+            + "or the range must end where the next keyspace begins";
+
+    /// <summary>
+    /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have accepted the range.
+    /// All bounds are region keys.
+    /// </summary>
+    public IReadOnlyList<(ByteString Start, ByteString End)> PartsOf(ByteString start, ByteString end)
+    {
+        if (!IsV1InV2Cluster)
+            return [(start, end)];
+        var parts = new List<(ByteString, ByteString)>();
+        foreach (var own in BesideV2)
+        {
+            if (KeyRanges.Overlaps(start, end, own.Start, own.End))
+                parts.Add((KeyRanges.MaxStart(start, own.Start), KeyRanges.MinEnd(end, own.End)));
+        }
+
+        return parts;
+    }
+
+    private string? CheckPrefix(ByteString key)
+    {
+        if (HasKeyspacePrefix)
+        {
+            return key.Length >= PrefixBytes && key[0] == TxnPrefix
+                ? null
+                : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'x' and the keyspace's three bytes, "
+                    + "as transactional keys of API mode v2 do";
+        }
+
+        return IsV1InV2Cluster && !key.IsEmpty && key[0] is RawKeySpace.RawPrefix or TxnPrefix
+            ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x', which API mode v2 reserves for keyspaces: "
+                + "use API V2 in the client, choose other keys, or use a cluster of API mode v1"
+            : null;
+    }
+
+    private static bool IsWithinKeyspace(ByteString start, ByteString end)
+    {
+        if (start.Length < PrefixBytes || start[0] != TxnPrefix || end.IsEmpty)
+            return false;
+        var keyspace = start.Span[..PrefixBytes];
+        return end.Span.StartsWith(keyspace) || IsNextKeyspace(keyspace, end.Span) || KeyRanges.Compare(start, end) > 0;
+    }
+
+    /// <summary>
+    /// Returns whether <paramref name="end"/> is the start of the next keyspace. After the last keyspace, that is the byte after 'x', with
+    /// or without zeros behind it.
+    /// </summary>
+    private static bool IsNextKeyspace(ReadOnlySpan<byte> keyspace, ReadOnlySpan<byte> end)
+    {
+        Span<byte> next = stackalloc byte[PrefixBytes];
+        keyspace.CopyTo(next);
+        for (var i = PrefixBytes - 1; ++next[i] == 0; i--)
+        {
+        }
+
+        return end.SequenceEqual(next) || (next[0] != TxnPrefix && end.SequenceEqual(next[..1]));
+    }
+
+    private ReadOnlySpan<byte> UserKey(ByteString key) => HasKeyspacePrefix ? key.Span[PrefixBytes..] : key.Span;
+
+    private static ByteString RegionKeyOf(char first) => RegionKeys.FromTxnKey(ByteString.CopyFrom((byte)first));
+
+    private static string Name(APIVersion version) => version.ToString().ToLowerInvariant();
+}

@@ -1,0 +1,56 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+/// <summary>The base class of transactional reads.</summary>
+internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, RequestScope scope) : ReadRequest(request.Context, deadline)
+{
+    protected RequestScope Scope => scope;
+
+    public override (int Bytes, int Rows) Sent => scope.Sent;
+
+    public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(request, error));
+
+    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
+
+    protected void FailKey(KeyError error) => scope.Responder.Respond(RequestScope.Fail(request, error));
+
+    protected static Error? CheckKey(Region region, ByteString regionKey) =>
+        KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
+}
+
+/// <summary>A read at a timestamp, with the isolation level of the request's context.</summary>
+internal abstract class SnapshotRead(
+    IRegionRequest request, ulong version, TimeSpan deadline, RequestScope scope, bool needsCommitTs = false)
+    : TxnRead(request, deadline, scope)
+{
+    protected ReadView View { get; } = new(version, request.Context, needsCommitTs);
+
+    public sealed override ulong ReadTs => View.Timestamp;
+
+    public sealed override bool IsOfSnapshot => true;
+
+    public sealed override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var safePoint = region.GcSafePoint;
+        // A follower's appliers may be ahead of the region state with which the peer checked the read,
+        // so the safe point may be higher already. On a leader that happens only when an import discards its rows.
+        if ((Context.ReplicaRead || Context.StaleRead || region.IsImporting)
+            && snapshot.ReadRegionState(region.Id) is { Region: { } stored })
+            safePoint = Math.Max(safePoint, stored.GcSafePoint);
+        if (View.Timestamp < safePoint)
+            FailRead(BelowSafePoint.Describe(View.Timestamp, safePoint));
+        else
+            Read(snapshot, region, clock);
+    }
+
+    /// <inheritdoc cref="ReadRequest.Execute"/>
+    protected abstract void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock);
+}

@@ -1,0 +1,76 @@
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using TiKvActors.Client;
+using TiKvActors.Client.Caching;
+
+namespace TiKvActors.Akka.Tests;
+
+[Collection(nameof(SharedCluster))]
+public sealed class CacheTests(SharedCluster shared)
+{
+    private static readonly DistributedCacheEntryOptions _sliding = new() { SlidingExpiration = TimeSpan.FromMinutes(10) };
+
+    private readonly TikvCache _cache = new(shared.Cluster.Client);
+
+    [Fact]
+    public async Task Two_servers_share_sessions_and_the_entries_of_HybridCache()
+    {
+        await using var first = await StartServerAsync();
+        await using var second = await StartServerAsync();
+        using var browser = new HttpClient();
+        Assert.Equal("1", await browser.GetStringAsync(first.Urls.Single()));
+        await first.Services.GetRequiredService<HybridCache>().SetAsync("price", 40);
+        // A session is saved after its response, and a stop waits for that.
+        await first.StopAsync();
+        Assert.Equal("2", await browser.GetStringAsync(second.Urls.Single()));
+        Assert.Equal(40, await second.Services.GetRequiredService<HybridCache>().GetOrCreateAsync("price", _ => ValueTask.FromResult(0)));
+    }
+
+    [Fact]
+    public async Task Concurrent_refreshes_never_bring_an_older_value_back()
+    {
+        for (var n = 0; n < 100; n++)
+        {
+            var readers = Task.WhenAll(Enumerable.Range(0, 8).Select(_ => _cache.RefreshAsync("hot")));
+            await _cache.SetStringAsync("hot", $"{n}", _sliding);
+            await readers;
+            Assert.Equal($"{n}", await _cache.GetStringAsync("hot"));
+        }
+
+        Assert.InRange((await shared.Cluster.Client.Raw.GetTtlAsync("cache/hot"))!.Value.Remaining!.Value.TotalMinutes, 9, 11);
+    }
+
+    [Fact]
+    public async Task Largest_entry_can_be_refreshed_over_the_network()
+    {
+        await using var client = new TikvClient(shared.Cluster.ConnectionString);
+        var cache = new TikvCache(client);
+        await cache.SetAsync("large", new byte[(8 << 20) - 100], _sliding);
+        Assert.Equal((8 << 20) - 100, (await cache.GetAsync("large"))!.Length);
+    }
+
+    private async Task<WebApplication> StartServerAsync()
+    {
+        var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
+        builder.Logging.ClearProviders();
+        var endpoint = shared.Cluster.ConnectionString;
+        // begin
+        builder.Services.AddTikvClient(endpoint).AddTikvCache(cache => cache.KeyPrefix = "shop-cache/");
+        builder.Services.AddSession();
+        builder.Services.AddHybridCache();
+        // end
+        var app = builder.Build();
+        app.UseSession();
+        app.MapGet("/", (HttpContext http) =>
+        {
+            http.Session.SetInt32("visits", (http.Session.GetInt32("visits") ?? 0) + 1);
+            return http.Session.GetInt32("visits");
+        });
+        await app.StartAsync();
+        return app;
+    }
+}

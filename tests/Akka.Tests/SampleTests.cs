@@ -1,0 +1,100 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Net.Http.Json;
+using Xunit.Abstractions;
+
+namespace TiKvActors.Akka.Tests;
+
+/// <summary>Runs samples/PersistentEntities as three processes.</summary>
+[Trait("Tier", "Full")]
+[Collection(nameof(SharedCluster))]
+public sealed class SampleTests(ITestOutputHelper output) : IDisposable
+{
+    private const int Accounts = 10_000;
+
+    private static readonly int[] _nodes = [1, 2, 3];
+
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tikv-test-");
+    private readonly int _offset = Application.FreePortOffset();
+    private readonly Dictionary<int, Process> _processes = [];
+    private readonly HttpClient _http = new();
+    private readonly ConcurrentDictionary<int, int[]> _acknowledged = [];
+    private int _lastAmount;
+
+    [Fact]
+    public async Task Accounts_and_their_projection_keep_every_acknowledged_deposit_while_each_node_is_killed()
+    {
+        await Task.WhenAll(_nodes.Select(StartAsync));
+        foreach (var victim in _nodes)
+        {
+            var killAt = _lastAmount + (Accounts / 3);
+            await ForEachAccountAsync(async account =>
+            {
+                var amount = Interlocked.Increment(ref _lastAmount);
+                if (amount == killAt)
+                    _processes[victim].Kill();
+                return await CallAsync(HttpMethod.Post, (victim % 3) + 1, account, $"/{amount}");
+            });
+            output.WriteLine($"{DateTime.Now:T}: node {victim} was killed; {_lastAmount} deposits were sent so far");
+            await StartAsync(victim);
+        }
+
+        foreach (var node in _nodes)
+            await Eventually.TrueAsync(async () => await _http.GetStringAsync(Url(node, "awake")) == "0", "the passivation");
+        await ForEachAccountAsync(account => CallAsync(HttpMethod.Get, 1, account, ""));
+        var (events, statements) = (_acknowledged.Values.Sum(amounts => amounts.Length), new Dictionary<int, int[]>());
+        await Eventually.TrueAsync(HasCaughtUpAsync, () => $"{events} deposits in the statements");
+        Assert.InRange(events, 3 * Accounts, _lastAmount);
+        Assert.All(_acknowledged, account => Assert.Equal(account.Value, statements[account.Key]));
+        output.WriteLine($"{events} events were recovered and projected");
+
+        async Task<bool> HasCaughtUpAsync()
+        {
+            statements = (await _http.GetFromJsonAsync<Dictionary<int, int[]>>(Url(1, "statements")))!;
+            return statements.Values.Sum(amounts => amounts.Length) >= events;
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (var process in _processes.Values)
+        {
+            process.Kill();
+            process.WaitForExit();
+        }
+
+        foreach (var log in _directory.GetFiles("*.log"))
+            output.WriteLine($"{log.Name}:\n{string.Join('\n', File.ReadLines(log.FullName).TakeLast(40))}");
+        _directory.Delete(recursive: true);
+        _http.Dispose();
+    }
+
+    /// <summary>Calls each account until it answers. Akka.Cluster.Sharding loses the messages to a node that has died.</summary>
+    private static Task ForEachAccountAsync(Func<int, Task<bool>> call) => Parallel.ForAsync(
+        0, Accounts, new ParallelOptions { MaxDegreeOfParallelism = 100 },
+        async (account, _) => await Eventually.TrueAsync(() => call(account), $"an answer of account {account}"));
+
+    /// <summary>Checks that the account's answer begins with its previous one.</summary>
+    private async Task<bool> CallAsync(HttpMethod method, int node, int account, string suffix)
+    {
+        using var response = await _http.SendAsync(new HttpRequestMessage(method, Url(node, $"accounts/{account}{suffix}")));
+        if (!response.IsSuccessStatusCode)
+            return false;
+        var (before, now) = (_acknowledged.GetValueOrDefault(account, []), (await response.Content.ReadFromJsonAsync<int[]>())!);
+        Assert.Equal(before, now.Take(before.Length));
+        Assert.Distinct(now);
+        _acknowledged[account] = now;
+        return true;
+    }
+
+    private Task StartAsync(int node)
+    {
+        var program = Path.Combine(AppContext.BaseDirectory, "PersistentEntities.dll");
+        var command = $"exec dotnet '{program}' --node {node} --port-offset {_offset} >>{node}.log 2>&1";
+        _processes[node] = Process.Start(new ProcessStartInfo("sh", ["-c", command]) { WorkingDirectory = _directory.FullName })!;
+        return Eventually.TrueAsync(
+            async () => await Record.ExceptionAsync(() => _http.GetStringAsync(Url(node, "health"))) is null, $"the start of node {node}");
+    }
+
+    private string Url(int node, string path) => $"http://127.0.0.1:{5000 + _offset + node}/{path}";
+}

@@ -1,0 +1,28 @@
+using Akka.Actor;
+using TiKvActors.Persistence.Plugins;
+using TiKvActors.Persistence.Rows;
+using TiKvActors.Tests.Shared.Persistence;
+
+namespace TiKvActors.Akka.Tests;
+
+[Collection(nameof(SharedCluster))]
+public sealed class SnapshotStoreContractTests(SharedCluster shared) : SnapshotStorePluginTests
+{
+    private ActorSystem? _system;
+
+    protected override ActorSystem System => _system ??= shared.StartSystem(Id);
+
+    protected override string PluginId => "akka.persistence.snapshot-store.tikv";
+
+    public override Task InitializeAsync() => Task.CompletedTask;
+
+    public override Task DisposeAsync() => ReopenAsync();
+
+    protected override Task ReopenAsync() => Interlocked.Exchange(ref _system, null)?.Terminate() ?? Task.CompletedTask;
+
+    protected override (int SerializerId, string Manifest) StoredWith()
+    {
+        var stored = PluginStore.Of(System, PluginId).Snapshots.LoadAsync(Id, new SnapshotRange(0, long.MaxValue), null, default).Result!;
+        return (stored.Payload.SerializerId, stored.Payload.Manifest);
+    }
+}

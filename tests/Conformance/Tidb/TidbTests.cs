@@ -1,0 +1,177 @@
+using System.Text;
+using MySqlConnector;
+using TiKvActors.Regions.Coprocessor;
+using TiKvActors.Regions.Coprocessor.Expressions;
+using TiKvActors.Regions.Coprocessor.Jobs;
+using TiKvActors.Regions.Tests.Coprocessor;
+using TiKvActors.Tests.Shared;
+using Xunit.Abstractions;
+
+namespace TiKvActors.Conformance.Tidb;
+
+/// <summary>Tests the coprocessor with a real TiDB, whose own evaluation is the oracle. See docs/internals/testing.md.</summary>
+[Trait("Tier", "Full")]
+public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClassFixture<TidbServer>
+{
+    private const int QueriesPerTable = 500;
+
+    /// <summary>Makes TiDB decode datums, and so convert time zones by itself.</summary>
+    private const string OracleSettings = "SET tidb_enable_chunk_rpc = 0";
+
+    private readonly Dictionary<string, int> _counts = [];
+    private readonly List<RecordedRequest> _recorded = [];
+    private readonly Dictionary<string, int> _recordedFeatures = [];
+
+    private static string Reset => $"{TidbSetup.Script()}DROP TABLE IF EXISTS letters, large, names";
+
+    private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
+
+    [TidbFact]
+    public async Task Random_queries_have_the_same_answers_with_and_without_push_down()
+    {
+        var queries = int.Parse(Environment.GetEnvironmentVariable("TKV_QUERIES") ?? "5000");
+        if (IsRecording)
+            RecordedRequest.Load().ForEach(Keep);
+        foreach (var seed in Enumerable.Range(Fuzz.Seed, queries / QueriesPerTable))
+            await CompareTableAsync(new RandomSql(seed));
+        if (IsRecording)
+            RecordedRequest.Save(_recorded);
+
+        print.WriteLine($"{Functions.Implemented.Count} signatures: {string.Join(", ", _counts)}");
+        Assert.DoesNotContain(Verdict.Differs, _counts.Keys);
+    }
+
+    [TidbFact]
+    public async Task All_characters_have_the_weights_and_cases_that_TiDB_gives_them()
+    {
+        await using var sql = await tidb.ConnectAsync(Reset);
+        await sql.ExecuteAsync("CREATE TABLE letters (s TEXT, u TEXT AS (UPPER(s)) STORED, l TEXT AS (LOWER(s)) STORED)");
+        foreach (var runes in Enumerable.Range(0, 0x20000).Where(c => Rune.IsValid(c) && c != 0xFFFD).Select(c => new Rune(c)).Chunk(1000))
+        {
+            var text = $"_utf8mb4 x'{Convert.ToHexString(Encoding.UTF8.GetBytes(string.Concat(runes)))}'";
+            await sql.ExecuteAsync($"INSERT INTO letters (s) VALUES ({text})");
+            Assert.Equal(
+                Assert.Single(await sql.QueryAsync($"SELECT HEX(WEIGHT_STRING({text} COLLATE utf8mb4_general_ci))")),
+                string.Concat(runes.Select(rune => $"{Regions.Coprocessor.Types.GeneralWeights.Of(rune.Value):X4}")));
+        }
+
+        Assert.Empty(await sql.QueryAsync("SELECT HEX(LEFT(s, 1)) FROM letters WHERE UPPER(s) <> u OR LOWER(s) <> l"));
+    }
+
+    [TidbFact]
+    public async Task Large_table_is_paged_indexed_analyzed_and_checked()
+    {
+        await using var sql = await tidb.ConnectAsync(Reset);
+        await sql.ExecuteAsync("""
+            CREATE TABLE large (id INT PRIMARY KEY, k INT, s VARCHAR(400));
+            SET cte_max_recursion_depth = 5000;
+            INSERT INTO large WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000)
+                SELECT i, NULLIF(i % 100, 0), RPAD(i % 7, i % 400 + 1, 'x') FROM n;
+            SPLIT TABLE large BY (1000), (3000);
+            ALTER TABLE large ADD COLUMN added DECIMAL(4,1) NOT NULL DEFAULT 1.5, ADD KEY k (k), ADD KEY prefix (s(1));
+            ANALYZE TABLE large ALL COLUMNS;
+            ADMIN CHECK TABLE large;
+            ADMIN CHECKSUM TABLE large
+            """);
+
+        var ids = Enumerable.Range(1, 5000).Select(i => $"{i}").Order(StringComparer.Ordinal);
+        foreach (var order in new[] { "ORDER BY id", "ORDER BY id DESC", "FORCE INDEX (k) WHERE s <> '' ORDER BY k DESC" })
+            Assert.Equal(ids, await sql.QueryAsync($"SELECT id FROM large {order}"));
+        Assert.Equal(["4950|7500.0"], await sql.QueryAsync("SELECT COUNT(k), SUM(added) FROM large"));
+        Assert.Equal(["7|0", "99|50"], await sql.QueryAsync("""
+            SELECT distinct_count, null_count FROM mysql.stats_histograms JOIN information_schema.tables ON table_id = tidb_table_id
+            WHERE table_name = 'large' AND is_index
+            """));
+    }
+
+    [TidbFact]
+    public async Task Unsupported_collation_is_named_and_works_with_scans_only()
+    {
+        const string Query = "SELECT s FROM names WHERE s = 'SS' ORDER BY s LIMIT 1";
+        await using var sql = await tidb.ConnectAsync(Reset);
+        await sql.ExecuteAsync("CREATE TABLE names (s CHAR(9) COLLATE utf8mb4_unicode_ci); INSERT INTO names VALUES ('ß'), ('s')");
+        Assert.Contains("collation utf8mb4_unicode_ci", (await Assert.ThrowsAsync<MySqlException>(() => sql.ExecuteAsync(Query))).Message);
+
+        await sql.ExecuteAsync(TidbSetup.Script(scansOnly: true));
+        Assert.Equal(["ß"], await sql.QueryAsync(Query));
+    }
+
+    private async Task CompareTableAsync(RandomSql random)
+    {
+        await using var sql = await tidb.ConnectAsync($"{TidbSetup.Script()}{string.Join(';', random.Create())}; {random.Settings}");
+        await CheckScansAsync(sql, random);
+        var pushed = new List<(string Query, Answer Answer, List<Protocol.Coprocessorpb.Request> Requests)>();
+        tidb.Wiretap.Take();
+        foreach (var query in Enumerable.Range(0, QueriesPerTable).Select(_ => random.Query()))
+            pushed.Add((query, await AskAsync(sql, random.Settings, query), tidb.Wiretap.Take()));
+
+        var settings = $"{random.Settings}; {OracleSettings}";
+        await sql.ExecuteAsync(TidbSetup.Script(scansOnly: true) + settings);
+        foreach (var (query, ours, requests) in pushed)
+        {
+            var (verdict, details) = await Verdict.OfAsync(query, ours, other => AskAsync(sql, settings, other));
+            if (verdict == Verdict.Differs && await MeetsDeviationAsync(query, requests))
+                verdict = Verdict.TidbDeviates;
+            _counts[verdict] = _counts.GetValueOrDefault(verdict) + 1;
+            if (details is not null)
+                print.WriteLine($"{verdict}: {random.Describe(query)}\n{details}");
+            // If the statement has failed, some of its responses were never looked at.
+            if (IsRecording && (verdict == Verdict.Same || (verdict == Verdict.SameError && requests.Count == 1)))
+                await RecordAsync(query, requests);
+        }
+    }
+
+    private async Task<bool> MeetsDeviationAsync(string query, List<Protocol.Coprocessorpb.Request> requests)
+    {
+        foreach (var request in requests.Where(request => request.Tp == Job.DagType))
+        {
+            if (await tidb.Wiretap.RecordAsync(query, request) is { } recorded && TidbDeviations.Affect(recorded))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Opens the connection again if TiDB has ended it, as it does after a panic in its own evaluation.</summary>
+    private static async Task<Answer> AskAsync(MySqlConnection sql, string settings, string query)
+    {
+        var answer = await Answer.OfAsync(sql, query);
+        if (answer.Error is -1 or 1105 && !await sql.PingAsync())
+        {
+            await sql.CloseAsync();
+            await sql.OpenAsync();
+            await sql.ExecuteAsync(settings);
+        }
+
+        return answer;
+    }
+
+    /// <summary>The oracle relies on scans, so they are compared with gets, whose rows TiDB decodes.</summary>
+    private static async Task CheckScansAsync(MySqlConnection sql, RandomSql random)
+    {
+        var all = $"SELECT id, k, {random.AllColumns} FROM {random.Table}";
+        var rows = new List<string>();
+        for (var id = 0; id < RandomSql.Rows; id++)
+            rows.AddRange(await sql.QueryAsync($"{all} WHERE id = {id}"));
+        Assert.Equal(rows.Order(StringComparer.Ordinal), await sql.QueryAsync(all));
+        await sql.ExecuteAsync($"ADMIN CHECK TABLE {random.Table}");
+    }
+
+    /// <summary>Records the requests that have a feature of which there are only a few examples so far.</summary>
+    private async Task RecordAsync(string query, List<Protocol.Coprocessorpb.Request> requests)
+    {
+        foreach (var request in requests.Where(request => request.Tp == Job.DagType))
+        {
+            if (RecordedRequest.FeaturesOf(request.Data.ToByteArray()).Any(feature => _recordedFeatures.GetValueOrDefault(feature) < 20)
+                && await tidb.Wiretap.RecordAsync(query, request) is { Pairs.Length: > 0 } recorded)
+                Keep(recorded);
+        }
+    }
+
+    private void Keep(RecordedRequest request)
+    {
+        _recorded.Add(request);
+        foreach (var feature in RecordedRequest.FeaturesOf(request.Plan))
+            _recordedFeatures[feature] = _recordedFeatures.GetValueOrDefault(feature) + 1;
+    }
+}

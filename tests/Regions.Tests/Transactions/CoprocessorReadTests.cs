@@ -1,0 +1,166 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Coprocessorpb;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Coprocessor.Jobs;
+using TiKvActors.Regions.Coprocessor.Tipb;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Scheduler;
+using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Transactions;
+using TiKvActors.Tests.Shared;
+
+namespace TiKvActors.Regions.Tests.Transactions;
+
+/// <summary>Tests how coprocessor requests scan. The handle of each row is its number as eight digits.</summary>
+public sealed class CoprocessorReadTests : IResponder, IDisposable
+{
+    private const int Rows = 3000;
+    private const string Table = "t........_r";
+
+    private readonly MvccRows _rows = new();
+    private readonly RestlessTime _time = new();
+    private readonly MonotonicClock _clock;
+    private readonly List<IMessage> _responses = [];
+    private long _freeBytes = long.MaxValue;
+    private int _slices;
+
+    public CoprocessorReadTests()
+    {
+        _clock = new MonotonicClock(_time);
+        for (var id = 0; id < Rows; id++)
+            _rows.Put(Key(id), 10, 11, "\0");
+    }
+
+    public void Dispose() => _rows.Dispose();
+
+    void IResponder.Respond(IMessage response) => _responses.Add(response);
+
+    bool IResponder.TryReserve(long bytes) => (_freeBytes -= bytes) >= 0;
+
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 0)]
+    [InlineData(false, 100)]
+    [InlineData(true, 100)]
+    public void Slices_and_pages_return_each_visible_row_once(bool isDescending, uint pageRows)
+    {
+        foreach (var id in Enumerable.Range(200, 500))
+            _rows.Delete(Key(id), 12, id < 600 ? 13ul : 30);
+        var request = Scan(isDescending, (0, 1000), (1001, 1002), (1005, 1004), (2500, 9999));
+        request.PagingSize = pageRows;
+
+        var (found, pages) = (new List<int>(), 0);
+        for (Response? page = null; page is null or { Range: not null }; pages++)
+        {
+            found.AddRange(IdsOf(page = Answer(request)));
+            foreach (var range in page.Range is null ? [] : request.Ranges)
+            {
+                (range.Start, range.End) = isDescending
+                    ? (range.Start, KeyRanges.MinEnd(range.End, page.Range!.Start))
+                    : (KeyRanges.MaxStart(range.Start, page.Range!.End), range.End);
+            }
+        }
+
+        var expected = Enumerable.Range(0, Rows).Where(id => id is < 200 or (>= 600 and < 1000) or 1001 or >= 2500);
+        Assert.Equal(isDescending ? expected.Reverse() : expected, found);
+        Assert.Equal(pageRows == 0 ? 1 : 12, pages);
+        Assert.InRange(_slices, pages + 10, Rows);
+    }
+
+    [Fact]
+    public void Lock_fails_the_request_or_ends_a_long_page_unless_it_is_resolved()
+    {
+        _rows.Lock(Key(2000), 15);
+        var request = Scan(false, (0, Rows));
+
+        Assert.All([request, Scan(false, (2000, 2001))], r => Assert.True(Answer(r) is { Locked.LockVersion: 15, Data.IsEmpty: true }));
+        request.PagingSize = Rows;
+        Assert.Equal(Key(2000), Answer(request).Range.End.ToStringUtf8());
+        request.Context.ResolvedLocks.Add(15);
+        Assert.Equal(Rows, IdsOf(Answer(request)).Count());
+    }
+
+    [Fact]
+    public void Slow_scan_returns_a_page_before_its_deadline()
+    {
+        _time.StepMillis = 100;
+        var request = Scan(false, (0, Rows));
+        Assert.NotNull(Answer(request, deadline: _clock.Now + TimeSpan.FromSeconds(50)).RegionError);
+
+        request.PagingSize = Rows;
+        var page = Answer(request, deadline: _clock.Now + TimeSpan.FromSeconds(50));
+        Assert.Equal(Enumerable.Range(0, 1024), IdsOf(page));
+        Assert.Equal(Key(1024), page.Range.End.ToStringUtf8());
+    }
+
+    [Fact]
+    public void Scan_fails_at_its_deadline_below_the_safe_point_and_without_memory()
+    {
+        var request = Scan(false, (0, Rows));
+
+        Assert.NotNull(Answer(request, deadline: _clock.Now + TimeSpan.FromMilliseconds(50)).RegionError);
+        Assert.InRange(_slices, 2, 10);
+        Assert.Contains("safe point", Answer(request, safePoint: 21).OtherError);
+        _freeBytes = 10_000;
+        Assert.True(Answer(request) is { RegionError.ServerIsBusy: not null, Data.IsEmpty: true });
+    }
+
+    [Fact]
+    public void Ranges_must_be_within_the_region_and_wait_for_commits_between_their_bounds()
+    {
+        var read = Create(Scan(false, (10, 20), (30, 40)), TimeSpan.MaxValue);
+
+        Assert.Null(read.CheckKeys(new Region { StartKey = RegionKey(10), EndKey = RegionKey(40) }));
+        Assert.NotNull(read.CheckKeys(new Region { StartKey = RegionKey(11) }));
+        Assert.NotNull(read.CheckKeys(new Region { EndKey = RegionKey(39) }));
+        Assert.Equal([10, 39], new[] { 9, 10, 39, 40 }.Where(id => read.Covers(RegionKey(id))));
+    }
+
+    private static string Key(int id) => $"{Table}{id:00000000}";
+
+    private static ByteString RegionKey(int id) => ByteString.CopyFrom(MvccRows.Key(Key(id)));
+
+    private static Request Scan(bool isDescending, params (int Start, int End)[] ranges)
+    {
+        var scan = new TableScan { Desc = isDescending, Columns = { new ColumnInfo { Tp = 8, PkHandle = true } } };
+        var plan = new DAGRequest { Executors = { new Executor { TblScan = scan } }, OutputOffsets = { 0 } };
+        var request = new Request { Context = new Context(), Tp = Job.DagType, StartTs = 20, Data = plan.ToByteString() };
+        foreach (var (start, end) in ranges)
+            request.Ranges.Add([new() { Start = ByteString.CopyFromUtf8(Key(start)), End = ByteString.CopyFromUtf8(Key(end)) }]);
+        return request;
+    }
+
+    private static IEnumerable<int> IdsOf(Response response) =>
+        SelectResponse.Parser.ParseFrom(response.Data).Chunks.SelectMany(c => c.RowsData).Chunk(9).Select(id => int.Parse(id.AsSpan(1)));
+
+    private ReadRequest Create(Request request, TimeSpan deadline) => (ReadRequest)new RequestFactory(_clock, new PdTime(_clock))
+        .Create(request, deadline, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None)).Request!;
+
+    private Response Answer(Request request, TimeSpan? deadline = null, ulong safePoint = 0)
+    {
+        var task = new ReadTask(Create(request, deadline ?? TimeSpan.MaxValue), new Region { Id = 1, GcSafePoint = safePoint });
+        using var snapshot = _rows.Snapshot();
+        _responses.Clear();
+        do
+        {
+            _slices++;
+            RequestReader.Answer(task, snapshot, _clock);
+        }
+        while (task.Request.HasNextSlice);
+        return Assert.IsType<Response>(Assert.Single(_responses));
+    }
+
+    /// <summary>Advances whenever it is read.</summary>
+    private sealed class RestlessTime : TimeProvider
+    {
+        private long _now;
+
+        public int StepMillis { get; set; } = 1;
+
+        public override long TimestampFrequency => 1000;
+
+        public override long GetTimestamp() => _now += StepMillis;
+    }
+}
